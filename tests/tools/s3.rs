@@ -53,6 +53,10 @@ fn web_identity_is_exchanged_for_credentials() {
     assert_fails_with(&mut command, "InvalidIdentityToken: *** has expired");
     fs::write(pki.path("token"), "current-secret").unwrap();
     assert_uses_temporary_credentials(&mut command, &s3);
+
+    // If the general variable did not apply, the request for AWS would end at the proxy.
+    command.env_remove("AWS_ENDPOINT_URL_STS").env("AWS_ENDPOINT_URL", sts.https_url()).env("AWS_ENDPOINT_URL_S3", &s3.url);
+    assert_uses_temporary_credentials(command.env("HTTPS_PROXY", &s3.url).env("NO_PROXY", "127.0.0.1"), &s3);
 }
 
 #[test]
@@ -66,9 +70,12 @@ fn container_and_instance_credentials_bypass_the_proxy() {
         response(200, if request.target.ends_with("/role") { credentials.as_bytes() } else { b"role" })
     });
     let mut command = list(&s3);
-    command.env("ALL_PROXY", &proxy.url).env("AWS_METADATA_ENDPOINT", &agent.url);
+    command.env("ALL_PROXY", &proxy.url).env("AWS_EC2_METADATA_SERVICE_ENDPOINT", format!("{}/", agent.url));
     assert_uses_temporary_credentials(&mut command, &proxy);
     assert_eq!(agent.take_requests()[0].target, "/latest/api/token");
+
+    assert_fails_with(command.env("AWS_EC2_METADATA_DISABLED", "true"), "AWS_EC2_METADATA_DISABLED excludes");
+    assert!(agent.take_requests().is_empty());
 
     command.env("AWS_CONTAINER_CREDENTIALS_FULL_URI", format!("{}/role", agent.url));
     assert_uses_temporary_credentials(command.env("AWS_CONTAINER_AUTHORIZATION_TOKEN", "from-variable"), &proxy);

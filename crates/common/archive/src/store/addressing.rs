@@ -1,5 +1,6 @@
 //! Puts the bucket's name into the path of a request, or into its host name.
 
+use super::endpoints;
 use super::variables::Variables;
 use crate::Result;
 use http::Uri;
@@ -16,11 +17,27 @@ pub(super) fn configure(
     variables: &Variables,
     warnings: &mut Vec<String>,
 ) -> Result<AmazonS3Builder> {
-    let is_virtual = is_virtual(variables, warnings)?;
+    let endpoint = endpoints::s3(variables)?;
+    // AWS's FIPS endpoints need the bucket in the host name.
+    let is_virtual = is_virtual(variables, warnings)?.unwrap_or(endpoints::is_s3_fips(variables)?);
     let builder = builder.with_bucket_name(bucket).with_virtual_hosted_style_request(is_virtual);
-    let Some(endpoint) = variables.endpoint().filter(|_| is_virtual) else { return Ok(builder) };
 
-    let endpoint = endpoint.trim_end_matches('/');
+    // The library derives the zone's host name, but knows only the ordinary endpoints.
+    if variables.endpoint().is_none() && variables.boolean("AWS_S3_EXPRESS")? == Some(true) {
+        let region = variables.get("AWS_REGION").unwrap_or(endpoints::DEFAULT_REGION);
+        if endpoint != format!("https://s3.{region}.amazonaws.com") {
+            return Err(
+                "AWS_S3_EXPRESS supports neither FIPS, dual-stack nor other partitions; use an ordinary bucket".to_owned()
+            );
+        }
+        return Ok(builder);
+    }
+
+    let builder = builder.with_config(Key::S3Endpoint, &endpoint);
+    if !is_virtual {
+        return Ok(builder);
+    }
+
     let uri: Uri = endpoint.parse().map_err(|error| format!("invalid AWS_ENDPOINT_URL: {error}"))?;
     let host = uri.host().unwrap_or_default();
     if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || bucket.contains(|it: char| it.is_ascii_uppercase()) {
@@ -29,12 +46,13 @@ pub(super) fn configure(
         return Ok(builder.with_virtual_hosted_style_request(false));
     }
 
-    let has_bucket = variables.has(IS_VIRTUAL) && format!("{host}.").starts_with(&format!("{bucket}."));
-    let url = if has_bucket { endpoint.to_owned() } else { endpoint.replacen("://", &format!("://{bucket}."), 1) };
+    let may_have_bucket = variables.has(IS_VIRTUAL) && variables.endpoint().is_some();
+    let has_bucket = may_have_bucket && format!("{host}.").starts_with(&format!("{bucket}."));
+    let url = if has_bucket { endpoint } else { endpoint.replacen("://", &format!("://{bucket}."), 1) };
     Ok(builder.with_config(Key::S3Endpoint, url))
 }
 
-fn is_virtual(variables: &Variables, warnings: &mut Vec<String>) -> Result<bool> {
+fn is_virtual(variables: &Variables, warnings: &mut Vec<String>) -> Result<Option<bool>> {
     let by_style = match variables.get(STYLE) {
         None | Some("auto") => None,
         Some("path") => Some(false),
@@ -46,5 +64,5 @@ fn is_virtual(variables: &Variables, warnings: &mut Vec<String>) -> Result<bool>
     if by_style.zip(by_flag).is_some_and(|(by_style, by_flag)| by_style != by_flag) {
         warnings.push(format!("{STYLE} or addressing_style has no effect: {IS_VIRTUAL} takes precedence"));
     }
-    Ok(by_flag.or(by_style).unwrap_or(false))
+    Ok(by_flag.or(by_style))
 }

@@ -1,5 +1,6 @@
 //! Connections to S3, direct or through a proxy, on the TLS library and the trusted CAs that the rest of Quorate uses.
 
+use super::progress::ByteCount;
 use super::proxy::{Proxies, is_https};
 use futures_util::future::BoxFuture;
 use http::Uri;
@@ -9,12 +10,15 @@ use hyper_util::rt::TokioIo;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tower::{BoxError, Service};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum size of the unsent data in a socket. A full send buffer would hide the progress of a slow upload.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 #[derive(Clone)]
 pub(super) struct Connector {
@@ -26,6 +30,7 @@ pub(super) struct Stream {
     inner: tls::Stream,
     /// Whether the peer is a proxy that forwards plaintext requests, and so needs absolute URLs.
     is_forwarded: bool,
+    transferred: ByteCount,
 }
 
 impl Service<Uri> for Connector {
@@ -59,27 +64,35 @@ impl Connector {
             }
         };
 
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&socket).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+
         let host = target.host().unwrap_or_default();
         let inner = if is_https(&target) { self.tls.connect(socket, host).await? } else { tls::Stream::plain(socket) };
-        Ok(TokioIo::new(Stream { inner, is_forwarded }))
+        Ok(TokioIo::new(Stream { inner, is_forwarded, transferred: ByteCount::default() }))
     }
 }
 
 impl Connection for Stream {
     fn connected(&self) -> Connected {
-        Connected::new().proxy(self.is_forwarded)
+        Connected::new().proxy(self.is_forwarded).extra(self.transferred.clone())
     }
 }
 
 impl AsyncRead for Stream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.inner).poll_read(cx, buffer)
+        let filled = buffer.filled().len();
+        let result = Pin::new(&mut self.inner).poll_read(cx, buffer);
+        self.transferred.add(buffer.filled().len() - filled);
+        result
     }
 }
 
 impl AsyncWrite for Stream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.inner).poll_write(cx, bytes)
+        let written = ready!(Pin::new(&mut self.inner).poll_write(cx, bytes))?;
+        self.transferred.add(written);
+        Poll::Ready(Ok(written))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

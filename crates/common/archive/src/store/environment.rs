@@ -8,7 +8,7 @@ use super::failure::Failure;
 use super::http::{Server, Transport};
 use super::signing::OpenSsl;
 use super::variables::Variables;
-use super::{addressing, profile};
+use super::{addressing, endpoints, profile};
 use crate::Result;
 use http::Uri;
 use object_store::RetryConfig;
@@ -22,23 +22,39 @@ pub(super) fn configure(
     clock: Arc<ServerClock>,
     warnings: &mut Vec<String>,
 ) -> Result<AmazonS3Builder> {
-    if variables.get("AWS_ENDPOINT_URL").is_some_and(|url| Some(url) != variables.endpoint()) {
-        warnings.push("AWS_ENDPOINT_URL has no effect: AWS_ENDPOINT_URL_S3 takes precedence".to_owned());
-    }
     profile::apply(&mut variables, warnings)?;
+    endpoints::select(&mut variables, warnings)?;
     check_credentials(&variables, warnings)?;
     check_uploads(&variables)?;
 
     let settings = variables.iter().filter_map(|(name, value)| Some((name.to_ascii_lowercase().parse::<Key>().ok()?, value)));
-    let builder = settings.fold(AmazonS3Builder::new(), |builder, (key, value)| builder.with_config(key, value));
-    let (credential_server, address_key) = credential_server(&builder);
-    let mut keys = vec![Key::AccessKeyId, Key::SecretAccessKey, Key::Token, Key::Region, Key::Endpoint, Key::S3Endpoint];
-    let needs_credential_server = !variables.has("AWS_ACCESS_KEY_ID");
-    keys.extend(needs_credential_server.then_some(address_key));
-    keys.into_iter().try_for_each(|key| check_value(&builder, key))?;
+    let mut builder = settings.fold(AmazonS3Builder::new(), |builder, (key, value)| builder.with_config(key, value));
+    [Key::AccessKeyId, Key::SecretAccessKey, Key::Token, Key::Region]
+        .into_iter()
+        .try_for_each(|key| check_value(&builder, key))?;
+    if variables.boolean("AWS_EC2_METADATA_V1_DISABLED")? == Some(true) {
+        builder = builder.with_config(Key::ImdsV1Fallback, "false");
+    }
 
-    let has_secure_credential_server = needs_credential_server
-        && builder.get_config_value(&address_key).map_or(address_key == Key::StsEndpoint, |url| is_https(&url));
+    let (credential_server, address_key) = credential_server(&builder);
+    let needs_credential_server = !variables.has("AWS_ACCESS_KEY_ID") && variables.boolean("AWS_SKIP_SIGNATURE")? != Some(true);
+    if needs_credential_server {
+        match credential_server {
+            Server::Sts => builder = builder.with_config(address_key, endpoints::sts(&variables)?),
+            Server::InstanceMetadata if variables.boolean("AWS_EC2_METADATA_DISABLED")? == Some(true) => {
+                return Err("no credentials: AWS_EC2_METADATA_DISABLED excludes the instance's role, and no other source is \
+                    configured; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a web identity or AWS_PROFILE"
+                    .to_owned());
+            }
+            Server::InstanceMetadata => {
+                builder = builder.with_config(address_key, endpoints::instance_metadata(&variables, warnings)?);
+            }
+            _ => check_value(&builder, address_key)?,
+        }
+    }
+
+    let has_secure_credential_server =
+        needs_credential_server && builder.get_config_value(&address_key).is_some_and(|url| is_https(&url));
     if variables.has("AWS_CA_BUNDLE") && !variables.endpoint().is_none_or(is_https) && !has_secure_credential_server {
         warnings.push("AWS_CA_BUNDLE has no effect: the S3 endpoint uses http://, so nothing is encrypted in transit".to_owned());
     }
@@ -120,15 +136,10 @@ fn credential_server(builder: &AmazonS3Builder) -> (Server, Key) {
 /// The library panics if it cannot put a value into a request.
 fn check_value(builder: &AmazonS3Builder, key: Key) -> Result<()> {
     let Some(value) = builder.get_config_value(&key) else { return Ok(()) };
-    let name = if key == Key::Endpoint { "AWS_ENDPOINT_URL".to_owned() } else { key.as_ref().to_ascii_uppercase() };
+    let name = key.as_ref().to_ascii_uppercase();
     let is_url = value.parse::<Uri>().is_ok_and(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
     match key {
-        Key::Endpoint | Key::S3Endpoint if !is_url || value.contains(['@', '?', '#']) => {
-            Err(format!("{name} must be a URL without credentials, such as https://s3.example.com:9000"))
-        }
-        Key::StsEndpoint | Key::MetadataEndpoint | Key::ContainerCredentialsFullUri if !is_url => {
-            Err(format!("{name} must be an http:// or https:// URL"))
-        }
+        Key::ContainerCredentialsFullUri if !is_url => Err(format!("{name} must be an http:// or https:// URL")),
         _ if !value.chars().all(|it| it.is_ascii_graphic()) => Err(format!("{name} contains a space or an invalid character")),
         _ => Ok(()),
     }
@@ -145,7 +156,7 @@ mod tests {
     const KEYS: &str = "AWS_ACCESS_KEY_ID=id AWS_SECRET_ACCESS_KEY=secret";
     const WEB_IDENTITY: &str = "AWS_ROLE_ARN=role AWS_WEB_IDENTITY_TOKEN_FILE=/token";
     const PROFILES: &str = "[prod]\naws_access_key_id = profile-id\naws_secret_access_key = secret\n\
-        [profile prod]\nregion = eu-west-1\n[profile role]\nrole_arn = role\nregion = eu-west-1\n";
+        [profile prod]\nregion = eu-west-1\n[profile fips]\nuse_fips_endpoint = true\n[profile role]\nrole_arn = role\nregion = eu-west-1\n";
 
     /// The value `PROFILES` becomes the path of a file with that text. Returns the warnings as one text.
     fn configure_with(assignments: &str) -> Result<(AmazonS3Builder, String)> {
@@ -163,6 +174,8 @@ mod tests {
     #[test]
     fn consistent_variables_apply_without_a_warning() {
         let profile = "AWS_PROFILE=prod AWS_SHARED_CREDENTIALS_FILE=PROFILES AWS_CONFIG_FILE=PROFILES";
+        let fips_profile = format!("{KEYS} AWS_PROFILE=fips AWS_CONFIG_FILE=PROFILES");
+        let endpoints = format!("{WEB_IDENTITY} AWS_ENDPOINT_URL=http://a.test");
         for (assignments, key, expected) in [
             ("AWS_ACCESS_KEY_ID=id\n AWS_SECRET_ACCESS_KEY=secret", Key::AccessKeyId, Some("id")),
             (&format!("{KEYS} AWS_SESSION_TOKEN="), Key::Token, None),
@@ -171,6 +184,15 @@ mod tests {
             (&format!("{WEB_IDENTITY} AWS_ACCESS_KEY_ID="), Key::AccessKeyId, None),
             (profile, Key::AccessKeyId, Some("profile-id")),
             ("AWS_DEFAULT_REGION=a", Key::Region, Some("a")),
+            ("AWS_REGION=cn-north-1 AWS_USE_FIPS_ENDPOINT=", Key::S3Endpoint, Some("https://s3.cn-north-1.amazonaws.com.cn")),
+            (&fips_profile, Key::S3Endpoint, Some("https://bucket.s3-fips.us-east-1.amazonaws.com")),
+            (&format!("{WEB_IDENTITY} AWS_USE_DUALSTACK_ENDPOINT=true"), Key::StsEndpoint, Some("https://sts.us-east-1.api.aws")),
+            (&format!("{endpoints} AWS_ENDPOINT_URL_S3=http://b.test"), Key::StsEndpoint, Some("http://a.test")),
+            (&format!("{endpoints} AWS_ENDPOINT_URL_STS=http://b.test"), Key::StsEndpoint, Some("http://b.test")),
+            ("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE=IPv6", Key::MetadataEndpoint, Some("http://[fd00:ec2::254]")),
+            ("AWS_EC2_METADATA_SERVICE_ENDPOINT=http://a.test/", Key::MetadataEndpoint, Some("http://a.test")),
+            ("AWS_EC2_METADATA_V1_DISABLED=true AWS_IMDSV1_FALLBACK=true", Key::ImdsV1Fallback, Some("false")),
+            (&format!("{KEYS} AWS_EC2_METADATA_DISABLED=true"), Key::AccessKeyId, Some("id")),
             ("AWS_SERVER_SIDE_ENCRYPTION=aws:kms\n AWS_SSE_KMS_KEY_ID=k", "aws_sse_kms_key_id".parse().unwrap(), Some("k")),
         ] {
             let (builder, warnings) = configure_with(assignments).unwrap();
@@ -193,6 +215,9 @@ mod tests {
             (&format!("{KEYS} AWS_PROFILE=role AWS_CONFIG_FILE=PROFILES"), "role_arn in the AWS profile"),
             ("AWS_SHARED_CREDENTIALS_FILE=PROFILES", "AWS_SHARED_CREDENTIALS_FILE has no effect: it has no section [default]"),
             ("AWS_ENDPOINT_URL=http://a.test AWS_ENDPOINT_URL_S3=http://b.test", "AWS_ENDPOINT_URL has no effect"),
+            ("AWS_ENDPOINT_URL=http://a.test AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true", "AWS_ENDPOINT_URL has no effect"),
+            ("AWS_ENDPOINT_URL=http://a.test AWS_USE_FIPS_ENDPOINT=true", "AWS_USE_FIPS_ENDPOINT has no effect"),
+            ("AWS_EC2_METADATA_SERVICE_ENDPOINT=http://a.test AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE=IPv6", "MODE has no effect"),
             ("AWS_ENDPOINT_URL=http://[::1] AWS_S3_ADDRESSING_STYLE=virtual", "needs a host name"),
             ("AWS_S3_ADDRESSING_STYLE=path AWS_VIRTUAL_HOSTED_STYLE_REQUEST=true", "addressing_style has no effect"),
         ] {
@@ -217,6 +242,12 @@ mod tests {
             ("AWS_ENDPOINT_URL=", "AWS_ENDPOINT_URL must"),
             ("AWS_ENDPOINT_URL=host:9000", "AWS_ENDPOINT_URL must"),
             ("AWS_ENDPOINT_URL=http://user:secret@host", "AWS_ENDPOINT_URL must"),
+            ("AWS_EC2_METADATA_DISABLED=true", "AWS_EC2_METADATA_DISABLED excludes"),
+            ("AWS_EC2_METADATA_SERVICE_ENDPOINT=", "AWS_EC2_METADATA_SERVICE_ENDPOINT must"),
+            ("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE=6", "invalid AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE"),
+            ("AWS_REGION=cn-north-1 AWS_USE_FIPS_ENDPOINT=true", "unset AWS_USE_FIPS_ENDPOINT"),
+            ("AWS_REGION=a/b", "invalid AWS_REGION"),
+            ("AWS_S3_EXPRESS=true AWS_USE_FIPS_ENDPOINT=true", "AWS_S3_EXPRESS supports"),
             ("AWS_S3_ADDRESSING_STYLE=dns", "invalid AWS_S3_ADDRESSING_STYLE"),
             ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST=maybe", "invalid AWS_VIRTUAL_HOSTED_STYLE_REQUEST"),
         ] {

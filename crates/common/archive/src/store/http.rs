@@ -4,6 +4,7 @@
 use super::clock::ServerClock;
 use super::connector::Connector;
 use super::failure::{self, Failure, Kind};
+use super::progress::Progress;
 use super::proxy::{Proxies, is_https};
 use async_trait::async_trait;
 use http::header::{AGE, AUTHORIZATION, CONTENT_LENGTH, DATE, ETAG, PROXY_AUTHORIZATION};
@@ -15,14 +16,9 @@ use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpService,
 };
-use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
-
-/// Timeout for a request and its response: a fixed part, and the time of the transfer at a minimum rate.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
-const BYTES_PER_SECOND_MIN: u64 = 100_000;
+use std::time::Instant;
 
 #[derive(Clone, Debug)]
 pub(super) enum Server {
@@ -73,13 +69,13 @@ impl Transport {
         let is_token_request = matches!(self.server, Server::InstanceMetadata) && request.method() == Method::PUT;
         let is_listing = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "list-type=2"));
 
+        let progress = Progress::of(&mut request);
         let sent = Instant::now();
-        let response = transfer(request.body().content_length() as u64, self.client.request(request)).await?;
+        let response = progress.wait(self.client.request(request)).await?;
         let received = Instant::now();
         let (mut head, body) = response.into_parts();
         self.has_responded.fetch_or(head.status.is_success() || !is_forwarded, Ordering::Relaxed);
-        let length = head.headers.get(CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
-        let body = transfer(length.unwrap_or(0), body.collect()).await?.to_bytes();
+        let body = progress.wait(body.collect()).await?.to_bytes();
 
         // An error without a code may come from a proxy, and a response with an age comes from a cache.
         let error = (!head.status.is_success()).then(|| String::from_utf8_lossy(&body).into_owned());
@@ -170,15 +166,4 @@ fn container_token() -> crate::Result<Option<HeaderValue>> {
     };
     let token = HeaderValue::from_str(token.trim()).map_err(|_| "the authorization token contains a control character")?;
     Ok((!token.is_empty()).then_some(token))
-}
-
-async fn transfer<T, E: Error + 'static>(bytes: u64, future: impl Future<Output = Result<T, E>>) -> Result<T, Failure> {
-    let timeout = REQUEST_TIMEOUT + Duration::from_secs(bytes / BYTES_PER_SECOND_MIN);
-    let message = match tokio::time::timeout(timeout, future).await {
-        Ok(Ok(value)) => return Ok(value),
-        // hyper's own message only names the phase that failed.
-        Ok(Err(error)) => failure::causes(&error).last().map(ToString::to_string).unwrap_or_default(),
-        Err(_) => format!("no response in {} s", timeout.as_secs()),
-    };
-    Err(Failure { kind: Kind::Transient, message: failure::printable(&message) })
 }

@@ -14,8 +14,17 @@ const KEYS: [(&str, &str); 3] = [
     ("aws_secret_access_key", "AWS_SECRET_ACCESS_KEY"),
     ("aws_session_token", "AWS_SESSION_TOKEN"),
 ];
-const OTHER_SETTINGS: [(&str, &str); 3] =
-    [("region", "AWS_REGION"), ("endpoint_url", "AWS_ENDPOINT_URL"), ("addressing_style", "AWS_S3_ADDRESSING_STYLE")];
+const OTHER_SETTINGS: [(&str, &str); 9] = [
+    ("region", "AWS_REGION"),
+    ("endpoint_url", "AWS_ENDPOINT_URL"),
+    ("ignore_configured_endpoint_urls", "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"),
+    ("use_fips_endpoint", "AWS_USE_FIPS_ENDPOINT"),
+    ("use_dualstack_endpoint", "AWS_USE_DUALSTACK_ENDPOINT"),
+    ("addressing_style", "AWS_S3_ADDRESSING_STYLE"),
+    ("ec2_metadata_service_endpoint", "AWS_EC2_METADATA_SERVICE_ENDPOINT"),
+    ("ec2_metadata_service_endpoint_mode", "AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE"),
+    ("ec2_metadata_v1_disabled", "AWS_EC2_METADATA_V1_DISABLED"),
+];
 /// Settings with which the AWS CLI would use another identity or server.
 const UNSUPPORTED: [&str; 5] = ["role_arn", "sso_session", "sso_start_url", "credential_process", "services"];
 

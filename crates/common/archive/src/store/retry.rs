@@ -1,6 +1,7 @@
 //! Retries of S3 requests, with exponential backoff and jitter.
 
 use super::failure::{Failure, Kind};
+use super::progress::STALL_TIMEOUT;
 use std::time::{Duration, Instant};
 
 const FIRST_DELAY: Duration = Duration::from_millis(100);
@@ -9,7 +10,7 @@ const DELAY_MAX: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy)]
 pub(super) struct Retries {
     count_max: u32,
-    /// A failure after this time is final.
+    /// A failure after this time is final. An attempt counts with at most [`STALL_TIMEOUT`], so a long transfer is retried too.
     timeout: Duration,
 }
 
@@ -22,17 +23,21 @@ impl Retries {
     const UNREACHABLE: Retries = Retries { count_max: 4, timeout: Duration::from_secs(5) };
 
     pub(super) fn run<T>(self, mut attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
-        let start = Instant::now();
+        let mut elapsed = Duration::ZERO;
         let mut count = 0;
         let mut delay = FIRST_DELAY;
         loop {
-            match attempt() {
-                Err(failure) if self.permits(failure.kind, count, start.elapsed()) => {}
-                result => return result,
+            let start = Instant::now();
+            let result = attempt();
+            elapsed += start.elapsed().min(STALL_TIMEOUT);
+            if !result.as_ref().is_err_and(|failure| self.permits(failure.kind, count, elapsed)) {
+                return result;
             }
 
             let percent = 50 + (runtime::clock::random_u64() % 51) as u32;
-            std::thread::sleep(delay * percent / 100);
+            let pause = delay * percent / 100;
+            std::thread::sleep(pause);
+            elapsed += pause;
             count += 1;
             delay = (delay * 2).min(DELAY_MAX);
         }

@@ -20,7 +20,8 @@ impl Variables {
             let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
             let value = value.to_str().ok_or_else(|| format!("{name} is not valid UTF-8"))?.trim();
             // An empty address stays, as an invalid one. Its default would send the data to another server.
-            if !value.is_empty() || name.contains("ENDPOINT") {
+            let is_address = name.starts_with("AWS_ENDPOINT") || (name.contains("METADATA") && name.ends_with("ENDPOINT"));
+            if !value.is_empty() || is_address {
                 variables.0.insert(name.to_owned(), value.to_owned());
             }
         }
@@ -76,6 +77,11 @@ impl Variables {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Returns whether the variable was set.
+    pub(super) fn remove(&mut self, name: &str) -> bool {
+        self.0.remove(name).is_some()
     }
 
     /// Returns whether the variable was unset.

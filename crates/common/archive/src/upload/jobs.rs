@@ -13,7 +13,7 @@ use std::time::Duration;
 use tracing::info;
 
 const PART_BYTES: usize = 8 << 20;
-/// The number of attempts for a part, and the maximum pause between two. etcd closes a snapshot that is idle for two minutes.
+/// The number of attempts for a part, and the maximum pause between two.
 const PART_ATTEMPTS: u32 = 10;
 const PART_PAUSE_MAX: Duration = Duration::from_secs(8);
 /// A job ends after this number of failed deletions in a row.

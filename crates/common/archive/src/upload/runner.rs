@@ -152,7 +152,9 @@ impl Runner {
 
         // This thread publishes nothing more if a mount hangs.
         let deadline_ms = self.member.backup.now().monotonic_ms + millis(HANG_TIMEOUT);
-        status.failure.get_or_insert_with(|| (Failure::Io("the archive does not respond".to_owned()), deadline_ms));
+        status
+            .failure
+            .get_or_insert_with(|| (Failure::Io("the archive does not respond, or is very slow".to_owned()), deadline_ms));
         *self.member.backup.status() = status;
     }
 }
@@ -162,7 +164,7 @@ pub(super) fn read_memory(file: &Path) -> Memory {
 }
 
 fn write_memory(file: &Path, memory: &Memory) -> std::result::Result<(), storage::DiskError> {
-    let disk = storage::Disk::private(file.parent().unwrap_or(file));
+    let disk = storage::Disk::real(file.parent().unwrap_or(file));
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     storage::replace_file(&disk, &format!("{name}.tmp"), &name, memory.to_string().as_bytes())
 }

@@ -24,8 +24,8 @@ use tokio::runtime::Handle;
 pub(crate) const STATE_FILE: &str = "member/backup";
 const CHUNK_BYTES: usize = 256 << 10;
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Above the time for a part on the slowest link that S3's timeout allows.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Timeout for the upload of one part of a base snapshot, because a mount may hang. It suffices for a link of 10 kB/s.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(900);
 /// Maximum time that a barrier waits for a lagging member.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for reading the applied membership.
