@@ -182,7 +182,7 @@ fn wal_moves_to_wal_dir_and_cannot_be_shared() {
     first.wait_healthy();
     assert_eq!((segment_count(&first.data_dir()), segment_count(&wal_dir)), (0, 1));
     assert!(client(first, "get key").contains("value"));
-    for path in contents(&wal_dir).keys().chain([&wal_dir, &wal_dir.join("log")]) {
+    for path in contents(&wal_dir).keys().chain([&wal_dir.join("log")]) {
         let mode = fs::metadata(path).expect("read metadata").permissions().mode() & 0o777;
         assert_eq!(mode, if path.is_dir() { 0o700 } else { 0o600 }, "{}", path.display());
     }

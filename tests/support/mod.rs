@@ -9,6 +9,7 @@ pub mod load;
 pub mod network;
 mod originals;
 pub mod pages;
+pub mod permissions;
 mod port_layout;
 mod ports;
 pub mod prometheus;

@@ -1,11 +1,12 @@
 //! `zkServer.sh`, `zkCleanup.sh` and `zkServer-initialize.sh` in an installation directory.
 
 use crate::support::certificates::secure_client_port;
+use crate::support::permissions::{accessible_to_others, mode};
 use crate::support::zookeeper::{Ensemble, Kind, peers};
 use crate::support::{free_ports, quorate_binary, signal, stderr_text, wait};
 use rustix::process::Signal;
 use std::fs;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -207,6 +208,28 @@ fn cleanup_frees_disk_space_of_running_server() {
     assert_eq!(home.count("data", "snapshot."), 3);
     home.start("start");
     (1..=nodes).for_each(|node| home.expect(&format!("{zk} get /n{node}"), 0, "kept"));
+}
+
+#[test]
+fn data_is_private_and_the_operator_s_directory_keeps_its_mode() {
+    let home = Installation::new("dataLogDir=txn\naudit.enable=true");
+    let chmod = |name: &str| fs::set_permissions(home.path(name), fs::Permissions::from_mode(0o755)).expect("set permissions");
+    ["", "data"].into_iter().for_each(chmod);
+    home.expect("zkServer-initialize.sh --myid=1", 0, "Using myid");
+    home.start("start");
+    home.expect(&format!("quorate zk --servers 127.0.0.1:{} create /node secret", home.port), 0, "");
+    home.expect("zkServer.sh stop", 0, "STOPPED");
+
+    let data = ["data/version-2", "data/quorate.journal", "txn/version-2"];
+    for name in data.into_iter().chain(["txn", "logs/zookeeper-zk-server-host.out"]) {
+        assert_eq!(accessible_to_others(&home.path(name)), [""; 0]);
+    }
+
+    // Java and earlier releases follow the umask.
+    data.into_iter().for_each(chmod);
+    home.start("start");
+    assert_eq!(data.map(|name| mode(&home.path(name))), [0o700; 3]);
+    assert_eq!(mode(&home.path("data")), 0o755);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use super::Shell;
 use crate::support::{Cluster, Kind, signal, skip, wait};
 use rustix::process::Signal;
+use std::process::Command;
 
 #[test]
 fn offline_commands_preserve_the_data_of_both_formats() {
@@ -59,4 +60,24 @@ fn defrag_preserves_the_group_of_the_file() {
     let dense = group_and_size();
     shell.run("truncate -s +1M d/member/snap/db && etcdutl defrag --data-dir d");
     assert_eq!(group_and_size(), dense);
+}
+
+/// In the shared directory, the commands attempt a chmod for each file.
+#[test]
+fn outputs_are_private_on_a_volume_that_refuses_chmod() {
+    if !Command::new("strace").arg("true").output().is_ok_and(|output| output.status.success()) {
+        return skip("strace is not installed, or may not trace");
+    }
+    let cluster = Cluster::start(&[Kind::Quorate]);
+    let shell = Shell::new(&cluster.endpoints());
+    shell.run("mkdir -m 755 private && mkdir -m 2777 shared");
+
+    let strace = "umask 022 && strace -f --seccomp-bpf -qq -o /dev/null -e trace=/chmod -e inject=/chmod:error=EPERM";
+    for (volume, excluded) in [("private", "077"), ("shared", "007")] {
+        shell.run(&format!("touch {volume}/saved.part && {strace} etcdctl snapshot save {volume}/saved"));
+        shell.run(&format!("{strace} etcdutl snapshot restore {volume}/saved --data-dir {volume}/d"));
+        shell.run(&format!("{strace} quorate to-etcd {volume}/d"));
+        shell.run(&format!("{strace} etcdutl defrag --data-dir {volume}/d"));
+        assert_eq!(shell.run(&format!("find {volume} -mindepth 1 -perm /{excluded}")), "");
+    }
 }

@@ -122,7 +122,7 @@ impl Drop for FlushGuard {
 }
 
 fn append(path: &str) -> std::io::Result<LogFile> {
-    Ok(Box::new(logfile::FollowedFile::open(path.as_ref(), 0o666)?))
+    Ok(Box::new(logfile::FollowedFile::open(path.as_ref())?))
 }
 
 enum Output {

@@ -21,10 +21,20 @@ impl ScratchDir {
         ScratchDir::inside(parent(target))
     }
 
+    /// Only the owner can read the result, even if `dir` is shared with a group.
     pub fn inside(dir: &Path) -> Result<ScratchDir, String> {
+        ScratchDir::create(dir, |path| DirBuilder::new().mode(0o700).create(path))
+    }
+
+    /// The result has the permissions of a server's files in `dir`.
+    pub fn inside_data_dir(dir: &Path) -> Result<ScratchDir, String> {
+        ScratchDir::create(dir, storage::permissions::create_dir)
+    }
+
+    fn create(dir: &Path, create_dir: fn(&Path) -> std::io::Result<()>) -> Result<ScratchDir, String> {
         let unique = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
         let path = dir.join(format!(".quorate-{}-{unique}.part", std::process::id()));
-        let created = remove_on_signal(path.clone()).and_then(|()| DirBuilder::new().mode(0o700).create(&path));
+        let created = remove_on_signal(path.clone()).and_then(|()| create_dir(&path));
         created.map_err(|error| format!("cannot write to {}: {error}", dir.display()))?;
         Ok(ScratchDir(path))
     }

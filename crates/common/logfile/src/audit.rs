@@ -66,7 +66,7 @@ impl AuditOutput {
         Ok(match self {
             AuditOutput::Stdout => Box::new(io::stdout()),
             AuditOutput::Stderr => Box::new(io::stderr()),
-            AuditOutput::SharedFile(path) => Box::new(FollowedFile::open(path, 0o666)?),
+            AuditOutput::SharedFile(path) => Box::new(FollowedFile::open(path)?),
             AuditOutput::RotatedFile(path, rotation) => Box::new(RotatingFile::open(path, rotation)?),
         })
     }

@@ -1,6 +1,6 @@
 //! A log file that is identified by its path, so that `logrotate` or a deletion loses no later line.
 
-use std::fs::{self, DirBuilder, File, Metadata, OpenOptions};
+use std::fs::{self, DirBuilder, File, Metadata};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -14,10 +14,10 @@ pub struct FollowedFile {
 }
 
 impl FollowedFile {
-    /// Opens `path` for appending. A new file gets `mode`, less the umask.
-    pub fn open(path: &Path, mode: u32) -> io::Result<FollowedFile> {
+    /// Opens `path` for appending. A new file is private, because logs name keys and paths.
+    pub fn open(path: &Path) -> io::Result<FollowedFile> {
         let path = std::path::absolute(path)?;
-        let file = append(&path, mode)?;
+        let file = storage::permissions::open(File::options().create(true).append(true), &path)?;
         let modes = (file.metadata()?.mode(), fs::metadata(directory(&path))?.mode());
         Ok(FollowedFile { path, file, modes })
     }
@@ -33,7 +33,7 @@ impl FollowedFile {
             return Ok(open);
         }
         let directory = DirBuilder::new().recursive(true).mode(self.modes.1).create(directory(&self.path));
-        match directory.and_then(|()| append(&self.path, self.modes.0)) {
+        match directory.and_then(|()| File::options().create(true).append(true).mode(self.modes.0).open(&self.path)) {
             Ok(file) => self.file = file,
             // A renamed file still keeps its lines.
             Err(_) if open.nlink() > 0 => {}
@@ -55,10 +55,6 @@ impl Write for FollowedFile {
     }
 }
 
-fn append(path: &Path, mode: u32) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).mode(mode).open(path)
-}
-
 pub(crate) fn directory(log: &Path) -> &Path {
     log.parent().unwrap_or(log)
 }
@@ -72,7 +68,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let (dir, log) = (root.path().join("logs"), root.path().join("logs/audit.log"));
         DirBuilder::new().mode(0o700).create(&dir).unwrap();
-        let mut file = FollowedFile::open(&log, 0o600).unwrap();
+        let mut file = FollowedFile::open(&log).unwrap();
         let faults: [&dyn Fn() -> io::Result<()>; 4] = [
             &|| fs::rename(&log, dir.join("1")).and_then(|()| fs::write(&log, "")),
             &|| fs::write(&log, ""),
@@ -91,7 +87,7 @@ mod tests {
     fn write_to_a_deleted_file_fails_until_the_path_is_usable() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("audit.log");
-        let mut file = FollowedFile::open(&log, 0o600).unwrap();
+        let mut file = FollowedFile::open(&log).unwrap();
         fs::remove_file(&log).and_then(|()| fs::create_dir(&log)).unwrap();
         assert!(file.write_all(b"lost").is_err());
         fs::remove_dir(&log).unwrap();

@@ -80,7 +80,7 @@ impl RotatingFile {
     pub fn open(path: &Path, rotation: &Rotation) -> io::Result<RotatingFile> {
         let log = std::path::absolute(path)?;
         fs::create_dir_all(directory(&log))?;
-        let mut file = FollowedFile::open(&log, 0o600)?;
+        let mut file = FollowedFile::open(&log)?;
         if !file.follow()?.is_file() {
             return Err(io::Error::other("log rotation requires a regular file"));
         }

@@ -20,7 +20,6 @@
 //!
 //! Paths are `/`-separated and relative to the member's directory, whose own path is `""`.
 
-mod access;
 #[cfg(target_os = "linux")]
 mod direct;
 mod free_space;
@@ -32,7 +31,6 @@ mod real;
 mod reclaim;
 mod reserve;
 
-pub use access::make_private;
 pub use overwrite::{rewrite_range, write_zeros};
 pub use read_buffer::ReadBuffer;
 pub use real::FileLock;
@@ -62,18 +60,13 @@ impl Disk {
         Disk(Arc::new(files))
     }
 
-    /// A disk backed by the OS directory `root`, which need not exist yet. The umask determines the permissions of new files.
+    /// A disk backed by the OS directory `root`, which need not exist yet. New files are [private](crate::permissions).
     pub fn real(root: &Path) -> Disk {
         Disk::new(RealFiles::new(root))
     }
 
-    /// Like [`Disk::real`], but new files and directories are accessible only to their owner.
-    pub fn private(root: &Path) -> Disk {
-        Disk::new(RealFiles::private(root))
-    }
-
-    /// Like [`Disk::private`], for a working copy of `original`. Error messages name the files in `original`.
-    pub fn private_copy(root: &Path, original: &Path) -> Disk {
+    /// Like [`Disk::real`], for a working copy of `original`. Error messages name the files in `original`.
+    pub fn working_copy(root: &Path, original: &Path) -> Disk {
         Disk::new(RealFiles::copy(root, original))
     }
 

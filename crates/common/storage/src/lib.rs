@@ -5,6 +5,7 @@
 //!   thread.
 //! - [`repair`] records repairs and sets corrupt files aside. [`scrub`] finds them while a member runs.
 //! - [`origin`] distinguishes a data directory from its copies.
+//! - [`permissions`] keeps new files and directories private.
 //! - [`Reserve`] holds back space for the case that the disk fills up.
 //! - [`ZeroFill`] decides when a log is filled with zeros ahead of its records.
 //! - [`paced`] makes a long read yield the CPU.
@@ -24,6 +25,7 @@ mod identity;
 mod lazy_file;
 pub mod origin;
 mod pacing;
+pub mod permissions;
 pub mod repair;
 pub mod scrub;
 mod size;
@@ -33,7 +35,7 @@ mod zero_fill;
 
 pub use disk::{
     AvailableSpace, Disk, DiskFile, File, FileLock, FileSystem, Lock, ReadBuffer, Reserve, copy_unsynced, disk_error,
-    is_unreadable, list_dir, make_private, replace_file, rewrite_range, without_reserve, write_zeros,
+    is_unreadable, list_dir, replace_file, rewrite_range, without_reserve, write_zeros,
 };
 pub use error::{DiskError, DiskOperation};
 pub use escape::{escape_controls, needs_escape};

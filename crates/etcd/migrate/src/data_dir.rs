@@ -9,6 +9,7 @@ use etcd_storage::layout::{Contents, Layout, LayoutError, MEMBER};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 use storage::DiskError;
+use storage::permissions::{LoosePermissions, restrict_entries};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum DirContents {
@@ -34,6 +35,14 @@ const FOREIGN_ENTRIES: [(&str, &str); 5] = [
 
 /// Directory entries that a Quorate member creates.
 const MEMBER_ENTRIES: [&str; 9] = [MEMBER, "quorate", "births", "lock", "log", "data", "snapshot", "journal", "journal.old"];
+
+/// Removes other users' access to a member's data, including the copies that conversions have kept.
+pub fn restrict_permissions(data_dir: &Path, wal_dir: Option<&Path>) -> Vec<LoosePermissions> {
+    let conversions = [Staging::import(data_dir), Staging::export(data_dir)];
+    let mut loose = restrict_entries(data_dir, |name| name == MEMBER || conversions.iter().any(|it| it.is_backup(name)));
+    loose.extend(wal_dir.into_iter().flat_map(|dir| restrict_entries(dir, |name| name == "log")));
+    loose
+}
 
 /// Classifies the contents of a directory.
 pub fn contents(dir: &Path) -> DirContents {

@@ -185,7 +185,7 @@ fn build_member(
     contents.applied = applied;
     membership::reconstruct(contents, &member_dir.join("snap"), &log, is_exact, v2_keys)?;
 
-    let disk = Layout::current(&Staging::import(data_dir).path).disk(Disk::private);
+    let disk = Layout::current(&Staging::import(data_dir).path).disk(Disk::real);
     let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default())?;
     let OpenOutcome::Blank(blank) = opened else { panic!("a new directory must be blank") };
     let identity = Identity::of(log.cluster, log.member);

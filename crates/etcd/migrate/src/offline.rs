@@ -74,7 +74,7 @@ pub(crate) fn open(
         }
         migrate(&dir)?;
     }
-    let disk = if access == Access::Inspect { Disk::preview } else { Disk::private };
+    let disk = if access == Access::Inspect { Disk::preview } else { Disk::real };
     let data = Layout::of(&dir).disk(disk);
     let log = wal_dir.map(|dir| ConfiguredWalDir { disk: disk(dir), generate_id: random_u64 });
     match open_keyspace(MemberDirs { data: data.clone(), log }, LogOptions::default(), DataFileCacheSizes::default()) {

@@ -113,7 +113,7 @@ pub fn restore(options: &RestoreOptions) -> Result<RestoreReport, RestoreError> 
     };
     drop(restored);
     if options.bump_revision.is_none() {
-        let disk = Layout::current(&scratch.output_dir()).disk(Disk::private);
+        let disk = Layout::current(&scratch.output_dir()).disk(Disk::real);
         PendingRestore { revision: status.revision, is_by_go: false }.write(&disk)?;
     }
     scratch.finish()?;
@@ -260,7 +260,7 @@ fn create_from_chunks<E: Into<RestoreError>>(
     hard_state: HardState,
     mut next: impl FnMut() -> Result<Option<Bytes>, E>,
 ) -> Result<Result<Machine, ReceiveError>, RestoreError> {
-    let OpenOutcome::Blank(blank) = open(Layout::current(dir).disk(Disk::private)).map_err(RestoreError::Copy)? else {
+    let OpenOutcome::Blank(blank) = open(Layout::current(dir).disk(Disk::real)).map_err(RestoreError::Copy)? else {
         panic!("a new directory must be blank")
     };
     let mut failure = None;

@@ -9,9 +9,9 @@
 
 use etcd_storage::layout::MEMBER;
 use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
-use storage::{DiskError, DiskOperation};
+use storage::{DiskError, DiskOperation, permissions};
 
 const COMPLETE: &str = "complete";
 
@@ -82,12 +82,15 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), DiskError> {
     [to, from].into_iter().filter_map(Path::parent).try_for_each(sync)
 }
 
-/// Copies a file durably, if it exists.
+/// Copies a small file durably, if it exists.
 pub(crate) fn copy(from: &Path, to: &Path) -> Result<(), DiskError> {
     if !from.exists() {
         return Ok(());
     }
-    fs::copy(from, to).map_err(disk_error(DiskOperation::Write, to))?;
+    // `fs::copy` fails on a volume that refuses chmod.
+    let contents = fs::read(from).map_err(disk_error(DiskOperation::Read, from))?;
+    let file = permissions::open(File::options().write(true).create(true).truncate(true), to);
+    file.and_then(|mut file| file.write_all(&contents)).map_err(disk_error(DiskOperation::Write, to))?;
     to.ancestors().take(2).try_for_each(sync)
 }
 

@@ -143,11 +143,11 @@ fn write_log<W: Write>(store: &OpenedMemberDir, cluster: &Membership, out: W, pa
 }
 
 fn new_file(path: &Path) -> Result<File, ConversionError> {
-    File::options().read(true).write(true).create_new(true).open(path).map_err(io_error("create", path))
+    storage::permissions::open(File::options().read(true).write(true).create_new(true), path).map_err(io_error("create", path))
 }
 
 fn create_dir(dir: &Path) -> Result<(), ConversionError> {
-    Disk::private(dir).create_dir("").map_err(io_error("create", dir))
+    Disk::real(dir).create_dir("").map_err(io_error("create", dir))
 }
 
 fn io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ConversionError {
@@ -168,7 +168,7 @@ mod tests {
     fn interrupted_conversion_is_completed() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path();
-        let open = || open_keyspace(Disk::private(dir), LogOptions::default(), DataFileCacheSizes::default());
+        let open = || open_keyspace(Disk::real(dir), LogOptions::default(), DataFileCacheSizes::default());
         let Ok(OpenOutcome::Blank(blank)) = open() else { panic!("expected a blank directory") };
         let identity = Identity::of(1, NodeId(2));
         drop(blank.create_keyspace(identity, HardState::default(), Vec::new(), DataFileCacheSizes::default()).unwrap());

@@ -181,7 +181,7 @@ impl MemberRunner {
 
     async fn run(self, audit: &mut Option<Arc<AuditLog>>) -> (Result<(), FatalError>, DiskThreads) {
         let MemberRunner { config, mut started, ready, commands } = self;
-        let repairs = repair::history(&Layout::of(&config.data_dir).disk(Disk::private));
+        let repairs = repair::history(&Layout::of(&config.data_dir).disk(Disk::real));
         let initialized = tokio::select! {
             initialized = initialize(&config, audit) => initialized,
             // The caller cancelled the start.
@@ -212,7 +212,7 @@ impl MemberRunner {
 
 /// Records a failed start in the journal, alongside the other causes of downtime.
 fn record_start_failure(config: &Config, error: &StartError) {
-    let disk = Layout::of(&config.data_dir).disk(Disk::private);
+    let disk = Layout::of(&config.data_dir).disk(Disk::real);
     let (source, event) = (Source::Member(config.name.clone()), journal::Event::StartFailed { error: error.to_string() });
     let line = journal::encode(&source, &event, &format!("{source} failed to start: {error}"));
     if let Err(io_error) = Journal::append_offline(&disk, &format_timestamp(wall().0), &line) {

@@ -82,7 +82,7 @@ pub fn duplicate_without_log(from: &Path, to: &Path) -> Result<MemberDirs, OpenE
 /// The file is corrupt, or the disk failed.
 pub fn duplicate_data_file(file: &Path, to: &Path) -> Result<Option<Machine>, OpenError> {
     let Some(identity) = data::recorded_identity(file) else { return Ok(None) };
-    let copy = Disk::private(to);
+    let copy = Disk::real(to);
     let directory = DataFileDir::open(&copy, identity, DataFileCacheSizes::default())?;
     copy_file_as(file, &copy, data::FILE)?;
     Ok(directory.load()?)
@@ -95,7 +95,7 @@ fn duplicate_data(from: &Path, to: &Path) -> Result<(Disk, Option<FileLock>), Op
     source.list("").map_err(disk_error(&source, DiskOperation::List, ""))?;
     reject_foreign(&source)?;
     let lock = lock_shared(&source, from)?;
-    let copy = from.disk(|root| Disk::private_copy(to, root));
+    let copy = from.disk(|root| Disk::working_copy(to, root));
     copy.create_dir("").map_err(disk_error(&copy, DiskOperation::Create, ""))?;
     copy_file(from, &copy, MARKER)?;
     copy_file(from, &copy, dir_ids::FILE)?;
@@ -118,7 +118,7 @@ fn owner(dir: &Path) -> Result<WalOwner, OpenError> {
 
 /// Copies a separate WAL directory.
 fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
-    let (source, copy) = (Disk::real(from), Disk::private_copy(to, from));
+    let (source, copy) = (Disk::real(from), Disk::working_copy(to, from));
     let from = &Layout::of(from);
     let _lock = lock_shared(&source, from)?;
     copy.create_dir("log").map_err(disk_error(&copy, DiskOperation::Create, "log"))?;

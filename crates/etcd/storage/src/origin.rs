@@ -15,5 +15,5 @@ pub fn is_copy(data_dir: &Path) -> bool {
 /// Durably records that `data_dir` no longer counts as a copy, and that its own copies do.
 pub fn mark_original(data_dir: &Path) -> Result<(), DiskError> {
     let layout = Layout::current(data_dir);
-    origin::mark_original(&layout.disk(Disk::private), layout.root(), TEMP_FILE, FILE)
+    origin::mark_original(&layout.disk(Disk::real), layout.root(), TEMP_FILE, FILE)
 }

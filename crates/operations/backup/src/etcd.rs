@@ -29,7 +29,7 @@ impl Loader for EtcdLoader {
 
     fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<EtcdMachine> {
         let _ = std::fs::remove_dir_all(&self.0);
-        let (disk, sizes) = (Layout::current(&self.0).disk(Disk::private), DataFileCacheSizes::default());
+        let (disk, sizes) = (Layout::current(&self.0).disk(Disk::real), DataFileCacheSizes::default());
         let OpenOutcome::Blank(blank) = open_keyspace(disk, LogOptions::default(), sizes).map_err(text)? else {
             return Err(format!("cannot empty {}", self.0.display()));
         };

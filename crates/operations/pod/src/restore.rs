@@ -50,7 +50,7 @@ fn restore<P: Product>(url: &str, target: Target, timeline: Option<u64>, dir: &P
     let restored = scratch.join("data");
     product.restore(&snapshot, &restored)?;
 
-    storage::Disk::private(product.data_dir())
+    storage::Disk::real(product.data_dir())
         .create_dir("")
         .map_err(|error| format!("cannot create the data directory: {error}"))?;
     // A failed start leaves its journal.

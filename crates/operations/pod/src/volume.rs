@@ -32,7 +32,7 @@ pub(crate) struct PodDir(PathBuf);
 
 impl PodDir {
     pub(crate) fn create(path: &Path) -> Result<PodDir, String> {
-        Disk::private(path).create_dir("").map_err(failed("create", path))?;
+        Disk::real(path).create_dir("").map_err(failed("create", path))?;
         Ok(PodDir(path.to_owned()))
     }
 
@@ -107,7 +107,7 @@ impl PodDir {
 
     pub(crate) fn create_scratch(&self) -> Result<PathBuf, String> {
         let scratch = self.vacate(SCRATCH)?;
-        fs::create_dir(&scratch).map_err(failed("create", &scratch))?;
+        storage::permissions::create_dir(&scratch).map_err(failed("create", &scratch))?;
         Ok(scratch)
     }
 
@@ -134,7 +134,7 @@ impl PodDir {
     }
 
     fn write(&self, name: &str, text: &str) -> Result<(), String> {
-        storage::replace_file(&Disk::private(&self.0), &format!("{name}.tmp"), name, text.as_bytes())
+        storage::replace_file(&Disk::real(&self.0), &format!("{name}.tmp"), name, text.as_bytes())
             .map_err(|error| error.to_string())
     }
 }

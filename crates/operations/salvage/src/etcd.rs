@@ -44,7 +44,7 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
         log.entries.extend(set_aside.iter().filter(|entry| is_dropped(entry)).cloned());
         if lost.index == u64::MAX { log.is_end_lost = true } else { log.last = log.last.max(lost.index) }
     }
-    let scratch = Disk::private(&output.scratch());
+    let scratch = Disk::real(&output.scratch());
     let history = History::recover(dirs.set_aside.iter_mut().chain(&mut dirs.data_file).collect(), &log, &set_aside, &scratch)?;
     if !history.has_all_leases {
         report.warnings.push("leases without keys may be lost; their clients will see them as expired".to_owned());

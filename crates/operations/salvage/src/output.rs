@@ -4,8 +4,7 @@ use crate::Result;
 use crate::args::SalvageArgs;
 use crate::report::{REPORT_FILE, Report};
 use cli::paths::resolved;
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt;
+use std::fs;
 use std::path::PathBuf;
 use storage::{Disk, DiskOperation, disk_error, list_dir, replace_file};
 
@@ -26,12 +25,12 @@ impl OutputDir {
                 format!("--output {} is inside {}; choose a directory outside it", path.display(), source.display()).into()
             );
         }
-        let disk = Disk::private(&path);
+        let disk = Disk::real(&path);
         if let Some(name) = list_dir(&disk, "")?.into_iter().flatten().find(|name| name != "lost+found") {
             return Err(format!("--output {} is not empty: it contains `{name}`; choose a new directory", path.display()).into());
         }
         // Creating the subdirectory fails if another salvage was faster.
-        let created = disk.create_dir("").and_then(|()| DirBuilder::new().mode(0o700).create(path.join(STAGING)));
+        let created = disk.create_dir("").and_then(|()| storage::permissions::create_dir(&path.join(STAGING)));
         created.map_err(disk_error(&disk, DiskOperation::Create, ""))?;
         Ok(OutputDir { path, existed })
     }
@@ -47,7 +46,7 @@ impl OutputDir {
     }
 
     pub(crate) fn publish(self, report: &Report) -> Result<()> {
-        let disk = Disk::private(&self.path);
+        let disk = Disk::real(&self.path);
         replace_file(&disk, "report.tmp", REPORT_FILE, (report.json() + "\n").as_bytes())?;
         for name in list_dir(&Disk::real(&self.staged()), "")?.unwrap_or_default() {
             fs::rename(self.staged().join(&name), self.path.join(&name)).map_err(disk_error(

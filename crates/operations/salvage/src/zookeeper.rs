@@ -60,7 +60,7 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
     let (mut tree, mut salvage) = replay.finish(&survey, &mut report.warnings);
     tree.rebase(position, &ConfigZnodeContent::default());
     let mut cursor = tree.begin_snapshot();
-    write_salvaged(&Disk::private(&output.staged()), position, std::iter::from_fn(|| cursor.next_chunk(CHUNK_BYTES)))?;
+    write_salvaged(&Disk::real(&output.staged()), position, std::iter::from_fn(|| cursor.next_chunk(CHUNK_BYTES)))?;
     (salvage.keys, salvage.revision) = (tree.paths("/").len() as u64, position.zxid().cast_signed());
     salvage.output = args.output.display().to_string();
     salvage.next_step =

@@ -14,7 +14,7 @@ const BACKUP_ID: u64 = u64::from_be_bytes(*b"backup-1");
 /// Replaces the file at `path` only once the new one is complete and synced.
 pub(crate) fn write_backup(path: &Path, captured: CapturedSnapshot, shared: &Shared) -> Result<(), NodeError> {
     let (dir, name) = split(path)?;
-    let disk = Disk::private(dir);
+    let disk = Disk::real(dir);
     let temp_name = format!("{name}.m{}.tmp", shared.options.id);
     // A crash may have left one. If this fails, so does the creation.
     let _ = disk.remove(&temp_name);

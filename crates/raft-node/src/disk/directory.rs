@@ -50,7 +50,7 @@ impl Directory {
     /// Locks the directory. Returns no metadata if the member is new.
     pub(crate) fn open(path: &Path, id: u64) -> Result<(Directory, Option<Metadata>), NodeError> {
         let space = SpaceMonitor::new(path, None);
-        let disk = space.protect_data(Disk::test_override().unwrap_or(Disk::private)(path));
+        let disk = space.protect_data(Disk::test_override().unwrap_or(Disk::real)(path));
         disk.create_dir("").map_err(disk_error(&disk, DiskOperation::Create, "")).map_err(NodeError::disk)?;
         let lock = disk.lock(LOCK).map_err(|error| match error.kind() {
             ErrorKind::WouldBlock => NodeError::AlreadyRunning(format!("another process uses {}", path.display())),

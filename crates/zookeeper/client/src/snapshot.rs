@@ -96,14 +96,14 @@ pub fn create_data_dir(file: &Path, dir: &Path) -> Result<Position, String> {
             dir.display()
         ));
     }
-    storage::Disk::private(dir).create_dir("").map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    storage::Disk::real(dir).create_dir("").map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
     // All servers must store the same floor, because a Java leader rejects one with a higher floor. Quorate adds the clock at startup.
     let floor = tree.recorded_epoch_floor().max(tree.applied().epoch);
     // The new ensemble has its own membership.
     tree.rebase(tree.applied(), &ConfigZnodeContent::default());
-    let scratch = ScratchDir::inside(dir)?;
+    let scratch = ScratchDir::inside_data_dir(dir)?;
     let written = write(&mut tree, &scratch)?;
-    mark_restored_above(&storage::Disk::private(scratch.path()), floor).map_err(|error| error.to_string())?;
+    mark_restored_above(&storage::Disk::real(scratch.path()), floor).map_err(|error| error.to_string())?;
     scratch.publish(written.parent().expect("the snapshot is in version-2"), &version_dir).map(|()| tree.applied())
 }
 

@@ -156,9 +156,9 @@ impl DynamicConfigFiles {
         let temp_path = PathBuf::from(temp_path);
         let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path)?;
         let metadata = self.zoo_cfg.metadata()?;
-        // Only root can change the owner.
+        // Only root can change the owner. A volume with fixed modes refuses both changes, and needs neither.
         let _ = fchown(&file, Some(metadata.uid()), Some(metadata.gid()));
-        file.set_permissions(metadata.permissions())?;
+        let _ = file.set_permissions(metadata.permissions());
         file.write_all(text)?;
         file.sync_all()?;
         rename(&temp_path, &path).inspect_err(|_| drop(remove_file(&temp_path)))?;

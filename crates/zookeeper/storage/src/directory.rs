@@ -12,6 +12,9 @@ pub(crate) const LOCK: &str = "quorate.lock";
 
 pub(crate) const JOURNAL: &str = "quorate.journal";
 
+/// Begins the name of a directory with data that a leader's history has replaced.
+pub(crate) const SET_ASIDE_PREFIX: &str = "quorate.set-aside";
+
 /// Created by the operator to trust an empty directory once.
 pub(crate) const INITIALIZE: &str = "initialize";
 

@@ -51,6 +51,7 @@ mod log;
 mod membership;
 mod options;
 mod origin;
+mod permissions;
 mod snapshot;
 mod standalone;
 mod startup;
@@ -67,6 +68,7 @@ pub use log::{CorruptRange, Log, LogReader, LogSurvey, ScrubTarget, SetAsideData
 pub use membership::{read_servers, servers_file, write_servers};
 pub use options::{BackupNeed, Options};
 pub use origin::{is_restored, mark_current, mark_restored, mark_restored_above};
+pub use permissions::restrict_permissions;
 pub use snapshot::{
     CorruptSnapshot, PublishedSnapshot, ReceiveProgress, SnapshotBackupReader, SnapshotError, SnapshotReader, SnapshotReceiver,
     SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot, write_snapshot,

@@ -1,17 +1,18 @@
-//! An archive in a directory, which only its owner can read.
+//! An archive in a directory.
 
 use super::{Store, Version, digest};
 use crate::Result;
 use archivist::Manifest;
 use bytes::Bytes;
 use rustix::fs::{Mode, OFlags};
-use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind, Read, Write};
 use std::ops::RangeInclusive;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use storage::permissions::{self, create_dir as make_dir};
 
 /// The directory of the files that are being written.
 const TEMPORARY_DIR: &str = "tmp";
@@ -49,7 +50,7 @@ impl Directory {
         let failed =
             |error: io::Error| format!("cannot open {}: {error}; check the path, and that it is mounted", root.display());
         if is_new {
-            DirBuilder::new().recursive(true).mode(0o700).create(root).map_err(failed)?;
+            permissions::create_dir_all(root).map_err(failed)?;
         }
         fs::read_dir(root).map_err(failed)?;
         let device = |dir: &Path| fs::metadata(dir).ok().map(|metadata| metadata.dev());
@@ -180,7 +181,7 @@ impl Directory {
     }
 
     fn create_file(&self, path: &Path) -> io::Result<File> {
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).inspect(|file| self.set_owner(file))
+        permissions::open(OpenOptions::new().write(true).create_new(true), path).inspect(|file| self.set_owner(file))
     }
 
     /// Gives a file that the superuser has created to the members' user. If the superuser owns the root, as with a Kubernetes
@@ -313,10 +314,6 @@ fn reserve_bytes(root: &Path) -> io::Result<u64> {
     Ok((disk.f_blocks.saturating_mul(disk.f_frsize) / RESERVE_DIVISOR).min(RESERVE_BYTES_MAX))
 }
 
-fn make_dir(dir: &Path) -> io::Result<()> {
-    DirBuilder::new().mode(0o700).create(dir)
-}
-
 /// `now` is the file system's time, because a member with a fast clock would remove files that are being written.
 fn remove_abandoned(dir: &Path, now: SystemTime) {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
@@ -349,6 +346,7 @@ fn is_stale(error: &io::Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::PermissionsExt;
     use tempfile::TempDir;
 
     fn open() -> (TempDir, Directory) {
@@ -455,6 +453,7 @@ mod tests {
     #[test]
     fn files_are_private_to_the_owner_of_the_root() {
         let (_dir, store) = open();
+        fs::set_permissions(&store.root, fs::Permissions::from_mode(0o755)).unwrap();
         // Only the superuser can give the directory away.
         let _ = std::os::unix::fs::chown(&store.root, Some(1234), None);
         let owner = fs::metadata(&store.root).unwrap().uid();

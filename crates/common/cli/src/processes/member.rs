@@ -55,7 +55,8 @@ impl MemberProcess {
 
 /// Opens a member's log for appending.
 pub fn open_log(path: &Path) -> Result<File, String> {
-    File::options().create(true).append(true).open(path).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    let file = storage::permissions::open(File::options().create(true).append(true), path);
+    file.map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
 /// The flags that name an etcd member and its data directory in `dir`. Each pair has the listen URL and the advertised URL.

@@ -1,7 +1,7 @@
 //! The file system implementation backed by the OS.
 
-use super::access::FileAccess;
 use super::{Disk, DiskFile, FileSystem, Lock};
+use crate::permissions;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 use std::fs::{self, File, OpenOptions, TryLockError};
@@ -20,26 +20,20 @@ const FD_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 pub(crate) struct RealFiles {
     root: Arc<Path>,
-    access: FileAccess,
     /// The root path shown in messages.
     display_root: Arc<Path>,
 }
 
 impl RealFiles {
-    /// `root` need not exist yet. The umask determines the permissions of new files.
+    /// `root` need not exist yet.
     pub(crate) fn new(root: impl Into<PathBuf>) -> RealFiles {
         let root: Arc<Path> = root.into().into();
-        RealFiles { display_root: root.clone(), root, access: FileAccess::Umask }
+        RealFiles { display_root: root.clone(), root }
     }
 
-    /// Like [`RealFiles::new`], but new files and directories are accessible only to their owner.
-    pub(crate) fn private(root: impl Into<PathBuf>) -> RealFiles {
-        RealFiles { access: FileAccess::Owner, ..RealFiles::new(root) }
-    }
-
-    /// Like [`RealFiles::private`], for a copy of `original`. Messages show the original paths.
+    /// Like [`RealFiles::new`], for a copy of `original`. Messages show the original paths.
     pub(crate) fn copy(root: &Path, original: &Path) -> RealFiles {
-        RealFiles { display_root: original.into(), ..RealFiles::private(root) }
+        RealFiles { display_root: original.into(), ..RealFiles::new(root) }
     }
 
     fn path(&self, path: &str) -> PathBuf {
@@ -88,7 +82,7 @@ impl FileSystem for RealFiles {
 
     fn create(&self, path: &str) -> io::Result<super::File> {
         Ok(Box::new(retry_on_fd_exhaustion(|| {
-            self.access.open(OpenOptions::new().read(true).write(true).create_new(true), &self.path(path))
+            permissions::open(OpenOptions::new().read(true).write(true).create_new(true), &self.path(path))
         })?))
     }
 
@@ -121,7 +115,7 @@ impl FileSystem for RealFiles {
     fn create_dir(&self, path: &str) -> io::Result<()> {
         let path = self.path(path);
         let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.as_os_str().is_empty() && !dir.exists()).collect();
-        self.access.create_dir(&path, &missing)?;
+        permissions::create_dir_all(&path)?;
         // A caller that syncs files in the directory expects the directory itself to survive a power failure.
         for created in missing {
             let parent = created.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -137,7 +131,7 @@ impl FileSystem for RealFiles {
     fn lock(&self, path: &str) -> io::Result<Lock> {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
-        let file = retry_on_fd_exhaustion(|| self.access.open(&mut options, &self.path(path)))?;
+        let file = retry_on_fd_exhaustion(|| permissions::open(&mut options, &self.path(path)))?;
         match FileLock::exclusive(file) {
             Ok(lock) => Ok(Box::new(lock)),
             Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),

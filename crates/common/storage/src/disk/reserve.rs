@@ -10,11 +10,12 @@
 
 use super::free_space::{ReportLag, free_and_total};
 use super::{Disk, DiskFile, File, FileSystem, Lock};
+use crate::permissions;
 use std::cell::Cell;
-use std::fs::{self, DirBuilder, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -200,12 +201,12 @@ fn slice_path(root: &Path, number: usize) -> PathBuf {
 }
 
 fn allocate(root: &Path, number: usize, bytes: u64) -> io::Result<()> {
-    match DirBuilder::new().mode(0o700).create(root.join(DIR)) {
+    match permissions::create_dir(&root.join(DIR)) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }
     let path = slice_path(root, number);
-    let file = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&path)?;
+    let file = permissions::open(OpenOptions::new().write(true).create(true).truncate(false), &path)?;
     preallocate(&file, bytes).inspect_err(|error| {
         if is_out_of_space(error) {
             let _ = fs::remove_file(&path);

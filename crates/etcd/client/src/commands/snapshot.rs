@@ -94,7 +94,9 @@ fn dev_cluster_shadows_default_endpoint() -> bool {
 async fn save_atomically(chunks: Streaming<SnapshotResponse>, path: &Path) -> io::Result<String> {
     let mut partial = path.as_os_str().to_owned();
     partial.push(".part");
-    let file = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&partial)?;
+    // A file that was left behind would keep its mode. If its removal fails, so does the creation.
+    let _ = fs::remove_file(&partial);
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&partial)?;
     let partial = PartialFile(partial.into());
     let version = download(chunks, file).await?;
     fs::rename(&partial.0, path)?;

@@ -56,7 +56,8 @@ impl Buckets<'_> {
         if file.metadata().map_err(failed)?.uid() != original.uid() {
             chown.map_err(failed)?;
         }
-        file.set_permissions(original.permissions()).map_err(failed)?;
+        // A volume with fixed modes refuses this, and does not need it.
+        let _ = file.set_permissions(original.permissions());
         let mut writer = Writer::new(file).map_err(failed)?;
         for name in self.names()? {
             writer.bucket(&name).map_err(failed)?;

@@ -94,7 +94,7 @@ fn import_from_etcd_3_6_preserves_state() {
     let (identity, applied, last) = build_member(root.path(), V2Keys::Reject, None).expect("import member");
     assert_eq!((identity, applied, last), (Identity::of(CLUSTER, MEMBER), Position::new(2, 5), Position::new(2, 5)));
 
-    let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
+    let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::real);
     let opened = open_keyspace(staged, LogOptions::default(), DataFileCacheSizes::default());
     let Ok(OpenOutcome::Member(store)) = opened else { panic!("expected member data") };
     assert_eq!(store.log.base(), Position::ZERO);
@@ -116,7 +116,7 @@ fn import_of_restored_member_compacts_bootstrap_entries() {
     let root = tempfile::tempdir().expect("create temp dir");
     write_data_dir(root.path(), true);
     build_member(root.path(), V2Keys::Reject, None).expect("import member");
-    let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::private);
+    let staged = Layout::current(&Staging::import(root.path()).path).disk(Disk::real);
     let opened = open_keyspace(staged, LogOptions::default(), DataFileCacheSizes::default());
     let Ok(OpenOutcome::Member(store)) = opened else { panic!("expected member data") };
     // A follower that lacks entry 1 gets a snapshot, which contains the keys.

@@ -10,11 +10,10 @@
 use super::RestoreError;
 use crate::staging::{self, Staging};
 use etcd_storage::layout::MEMBER;
-use std::fs::{self, DirBuilder, File, TryLockError};
+use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use storage::FileLock;
+use storage::{FileLock, permissions};
 
 const SCRATCH: &str = ".restoring";
 
@@ -56,7 +55,7 @@ impl RestoreStagingDir {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error("remove", &dir)(error)),
             _ => {}
         }
-        DirBuilder::new().mode(0o700).create(&dir).map_err(io_error("create", &dir))?;
+        permissions::create_dir(&dir).map_err(io_error("create", &dir))?;
         Ok(scratch)
     }
 
@@ -92,13 +91,7 @@ impl Drop for RestoreStagingDir {
 
 /// Creates the directory and its parents. Returns false if it already existed.
 fn create(data_dir: &Path) -> Result<bool, RestoreError> {
-    let mut builder = DirBuilder::new();
-    builder.mode(0o700);
-    match data_dir
-        .parent()
-        .map_or(Ok(()), |parent| builder.recursive(true).create(parent))
-        .and_then(|()| builder.recursive(false).create(data_dir))
-    {
+    match data_dir.parent().map_or(Ok(()), permissions::create_dir_all).and_then(|()| permissions::create_dir(data_dir)) {
         Ok(()) => Ok(true),
         Err(_) if data_dir.exists() => Ok(false),
         Err(error) => Err(io_error("create", data_dir)(error)),

@@ -3,13 +3,10 @@
 use super::recovery_flags;
 use crate::config::{ClusterState, Config};
 use crate::error::StartError;
-use etcd_migrate::data_dir::{clear_staging, inspect_data_dir};
+use etcd_migrate::data_dir::{clear_staging, inspect_data_dir, restrict_permissions};
 use etcd_migrate::import::{self, V2Keys};
 use etcd_storage::layout::{Contents, Layout, MEMBER, migrate};
-use etcd_storage::{
-    ConfiguredWalDir, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata, restrict_permissions,
-    with_wal_repair,
-};
+use etcd_storage::{ConfiguredWalDir, MemberDirs, OpenOutcome, RepairContext, open_and_repair, repair_metadata, with_wal_repair};
 use keyspace::GoRelease;
 use runtime::busy::log_if_slow;
 use runtime::clock::{random_u64, wall};
@@ -30,7 +27,7 @@ pub(crate) fn open(
     let data_dir = std::path::absolute(&config.data_dir).unwrap_or_else(|_| config.data_dir.clone());
     import::resume(&data_dir)?;
 
-    let new_disk = config.test_disk.unwrap_or(Disk::private);
+    let new_disk = config.test_disk.unwrap_or(Disk::real);
     let layout = Layout::current(&data_dir);
     match inspect_data_dir(&data_dir)? {
         Contents::GoEtcd => log_if_slow(format!("importing the etcd data in {}", data_dir.display()), || {
@@ -39,7 +36,7 @@ pub(crate) fn open(
             import::import_data_dir(&config.data_dir, config.wal_dir.as_deref(), v2_keys, go_release)
         })?,
         Contents::Legacy | Contents::Migrating => {
-            recovery_flags::record_legacy(config, &Disk::private(&data_dir))?;
+            recovery_flags::record_legacy(config, &Disk::real(&data_dir))?;
             migrate(&data_dir)?;
             info!("migrated the data directory to format 3: the data is now in {}", data_dir.join(MEMBER).display());
         }
@@ -74,10 +71,8 @@ pub(crate) fn open(
     // Any output of an unfinished conversion is now stale.
     clear_staging(&data_dir)?;
     // Restrict permissions only now that the directories are known to belong to a member.
-    for directory in [&data_dir, layout.root()].into_iter().chain(config.wal_dir.as_deref()) {
-        if let Err(exposed) = restrict_permissions(directory) {
-            warn!("{exposed}");
-        }
+    for loose in restrict_permissions(&data_dir, config.wal_dir.as_deref()) {
+        warn!("{loose}");
     }
 
     for link in ["log", "data"].map(|name| layout.path(name)).iter().filter(|path| path.is_symlink()) {

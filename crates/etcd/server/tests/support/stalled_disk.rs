@@ -10,7 +10,7 @@ static STALLED_DIRS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 static RESUMED: Condvar = Condvar::new();
 
 pub(crate) fn stallable_disk(root: &Path) -> Disk {
-    Disk::new(Stallable(Disk::private(root), root.to_owned()))
+    Disk::new(Stallable(Disk::real(root), root.to_owned()))
 }
 
 /// Blocks the syncs of all files on the [`stallable_disk`] of a data directory until it is dropped.

@@ -57,7 +57,7 @@ pub fn migrate(data_dir: &Path) -> Result<(), OpenError> {
 }
 
 fn run(data_dir: &Path, steps: &[Step]) -> Result<(), OpenError> {
-    let disk = Disk::private(data_dir);
+    let disk = Disk::real(data_dir);
     let _lock = lock(&disk)?;
     if MarkerFile::read(&disk)?.is_none() {
         // Another process has completed the migration.
@@ -76,7 +76,7 @@ fn execute(step: Step, data_dir: &Path) -> io::Result<()> {
     match step {
         Step::RemovePlaceholder if member.is_file() => fs::remove_file(&member)?,
         Step::Remove(name) if data_dir.join(name).exists() => fs::remove_file(data_dir.join(name))?,
-        Step::CreateMember => Disk::private(&member).create_dir("")?,
+        Step::CreateMember => Disk::real(&member).create_dir("")?,
         Step::Move(name) if is_pending(data_dir, name) => move_into_member(data_dir, name)?,
         Step::RenameDataFile if snap.join("keyspace.data").exists() => fs::rename(snap.join("keyspace.data"), snap.join("db"))?,
         _ => {}
@@ -129,7 +129,7 @@ mod tests {
     }
 
     fn legacy_member(data_dir: &Path) -> OpenedMemberDir {
-        let disk = Disk::private(data_dir);
+        let disk = Disk::real(data_dir);
         let Ok(OpenOutcome::Blank(blank)) = open(disk.clone()) else { panic!("expected a blank directory") };
         let entry = Entry { position: Position::new(1, 1), kind: EntryKind::Command, data: "entry".into() };
         let store = blank.create_keyspace(Identity::of(1, NodeId(2)), HARD_STATE, vec![entry], DataFileCacheSizes::default());
@@ -141,7 +141,7 @@ mod tests {
     fn assert_migrated(data_dir: &Path) {
         assert_eq!(Contents::of(data_dir).unwrap(), Contents::Current);
         assert!(data::is_data_file(&data_dir.join("member/snap/db")));
-        let disk = Layout::current(data_dir).disk(Disk::private);
+        let disk = Layout::current(data_dir).disk(Disk::real);
         assert_eq!(DirIdsFile::read(&disk).unwrap().unwrap().get(NodeId(2)), DirId::new(9));
         let Ok(OpenOutcome::Member(store)) = open(disk) else { panic!("expected an existing member") };
         assert_eq!((store.recovered.hard_state, store.recovered.last), (HARD_STATE, 1));
@@ -154,7 +154,7 @@ mod tests {
             drop(legacy_member(root.path()));
             run(root.path(), &STEPS[..done]).unwrap();
             assert!(matches!(Contents::of(root.path()), Ok(Contents::Legacy | Contents::Migrating)), "{done}");
-            assert_eq!(open(Disk::private(root.path())).is_ok(), done < 3, "an earlier release, after {done} steps");
+            assert_eq!(open(Disk::real(root.path())).is_ok(), done < 3, "an earlier release, after {done} steps");
             migrate(root.path()).unwrap();
             assert_migrated(root.path());
             assert_eq!(Disk::real(root.path()).list("").unwrap(), [MEMBER]);

@@ -11,7 +11,6 @@
 use super::Layout;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 /// The name of the relocated data file.
@@ -60,7 +59,7 @@ impl Layout {
 }
 
 fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path)?;
+    let mut file = storage::permissions::open(File::options().write(true).create(true).truncate(true), path)?;
     file.write_all(bytes)?;
     file.sync_all()
 }

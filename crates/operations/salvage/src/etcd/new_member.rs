@@ -56,7 +56,7 @@ pub(super) fn write(
 
     // Even complete files may be an old copy, or lack writes that other members have acknowledged.
     if !replay.has_diverged && head.revision == old_head.revision {
-        PendingRestore { revision: head.revision, is_by_go: false }.write(&Layout::current(dir).disk(Disk::private))?;
+        PendingRestore { revision: head.revision, is_by_go: false }.write(&Layout::current(dir).disk(Disk::real))?;
     }
     Ok(Salvage { keys, revision: head.revision, ..replay.report })
 }
@@ -71,7 +71,7 @@ pub(super) fn create(
     changes: impl Iterator<Item = Result<(Revision, KeyChange)>>,
 ) -> Result<Machine> {
     let sizes = DataFileCacheSizes::default();
-    let OpenOutcome::Blank(blank) = open_keyspace(Layout::current(dir).disk(Disk::private), LogOptions::default(), sizes)? else {
+    let OpenOutcome::Blank(blank) = open_keyspace(Layout::current(dir).disk(Disk::real), LogOptions::default(), sizes)? else {
         return Err(format!("another process has created a member in {}", dir.display()).into());
     };
     let mut preamble = head.encode();

@@ -69,7 +69,7 @@ impl EntrypointFiles {
     /// Creates the missing files. If zoo.cfg is not writable, the server reads the variables directly.
     pub fn write(&self) -> Result<(), String> {
         for dir in &self.dirs {
-            let _ = fs::create_dir_all(dir);
+            let _ = create_data_dir(dir);
         }
         let written = write_if_missing(&self.config_path(), &self.text);
         let is_unwritable = |error: &std::io::Error| {
@@ -89,6 +89,12 @@ impl EntrypointFiles {
         let path = self.dirs[0].join("myid");
         write_if_missing(&path, &format!("{}\n", self.my_id)).map_err(|error| format!("cannot write {}: {error}", path.display()))
     }
+}
+
+/// Missing parents follow the umask, because root may go on to give only the directory itself to the server's user.
+pub(super) fn create_data_dir(dir: &Path) -> std::io::Result<()> {
+    dir.parent().map_or(Ok(()), fs::create_dir_all)?;
+    storage::permissions::create_dir_all(dir)
 }
 
 fn write_if_missing(path: &Path, text: &str) -> std::io::Result<()> {

@@ -150,6 +150,10 @@ async fn start_and_serve(
     for warning in &store.warnings {
         warn!("{warning}");
     }
+    let log_dir = Some(&config.data_log_dir).filter(|&dir| *dir != config.data_dir);
+    for loose in log_dir.into_iter().chain([&config.data_dir]).flat_map(|dir| zookeeper_storage::restrict_permissions(dir)) {
+        warn!("{loose}");
+    }
 
     let has_history =
         store.recovered.repair_bound.unwrap_or(store.recovered.last) > Position::ZERO || store.recovered.hard_state.epoch > 0;

@@ -16,13 +16,12 @@
 use super::record::{self, FILE_HEADER_BYTES};
 use super::truncate::{self, TruncationPoint};
 use super::{Log, LogFile};
-use crate::directory::{self, VERSION_DIR, log_path};
+use crate::directory::{self, SET_ASIDE_PREFIX, VERSION_DIR, log_path};
 use consensus::Position;
 use std::io;
 use std::ops::Range;
 use storage::{Disk, DiskError, DiskOperation, File, ReadBuffer, disk_error, list_dir};
 
-const DIR_PREFIX: &str = "quorate.set-aside";
 const README_FILE: &str = "why.txt";
 const COPY_BUFFER_BYTES: usize = 1 << 18;
 
@@ -73,7 +72,7 @@ impl Log {
 
     /// Sets aside the files of a damaged history, in place of those of the previous repair.
     pub(super) fn set_damaged_history_aside(&self) -> Result<(), DiskError> {
-        self.link_all(&format!("{DIR_PREFIX}.repair"), README_REPAIR)
+        self.link_all(&format!("{SET_ASIDE_PREFIX}.repair"), README_REPAIR)
     }
 
     fn link_all(&self, dir: &str, readme: &str) -> Result<(), DiskError> {
@@ -131,7 +130,7 @@ pub(super) fn set_unreadable_aside(disk: &Disk, number: u64, file: &File, length
 
 /// Returns a directory name that no completed set-aside directory has.
 fn unused_dir_name(disk: &Disk, last: Position) -> Result<String, DiskError> {
-    let name = format!("{DIR_PREFIX}.{:x}", last.zxid());
+    let name = format!("{SET_ASIDE_PREFIX}.{:x}", last.zxid());
     let mut dir = name.clone();
     for number in 2.. {
         if !list_dir(disk, &dir)?.unwrap_or_default().iter().any(|file| file == README_FILE) {

@@ -76,7 +76,7 @@ pub fn write_snapshot(
     position: Position,
     mut chunks: impl Iterator<Item = Bytes>,
 ) -> Result<PathBuf, DiskError> {
-    let disk = Disk::private(data_dir);
+    let disk = Disk::real(data_dir);
     directory::ensure_version_dir(&disk)?;
     let mut writer = Snapshots::new(&disk).take(position)?;
     chunks.try_for_each(|chunk| writer.write(&chunk))?;

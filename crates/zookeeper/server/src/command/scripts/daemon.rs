@@ -3,6 +3,7 @@
 //! The server's standard input is a socket to the script. The server sends a byte once it has started, and the end of the
 //! stream means that it has exited.
 
+use super::super::container::create_data_dir;
 use super::super::process::env_var;
 use super::cannot;
 use super::environment::Environment;
@@ -41,7 +42,7 @@ pub(super) fn start(environment: &Environment) -> Result<ExitCode, String> {
     }
 
     if pid_file.path.starts_with(&dirs.data) {
-        fs::create_dir_all(&dirs.data).map_err(cannot("create", &dirs.data))?;
+        create_data_dir(&dirs.data).map_err(cannot("create", &dirs.data))?;
     }
 
     // Serialize concurrent starts where the file system allows it, or the one that fails would remove the other's pid file.
@@ -170,10 +171,11 @@ fn terminate(pid: Pid) -> Result<(), String> {
 fn open_output(environment: &Environment, data_dir: &Path) -> Result<(PathBuf, File), String> {
     let open = |dir: &Path| -> Result<_, String> {
         let path = dir.join(output_name());
+        let create = |()| storage::permissions::open(File::options().write(true).create(true).truncate(true), &path);
+        fs::create_dir_all(dir).and_then(create).map_err(cannot("write", &path))?;
+
         // Append, so that logrotate's copytruncate leaves no hole.
-        let file =
-            fs::create_dir_all(dir).and_then(|()| File::create(&path)).and_then(|_| File::options().append(true).open(&path));
-        let file = file.map_err(cannot("write", &path))?;
+        let file = File::options().append(true).open(&path).map_err(cannot("write", &path))?;
         Ok((path, file))
     };
     open(&log_dir(environment)).or_else(|error| {

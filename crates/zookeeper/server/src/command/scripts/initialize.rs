@@ -1,5 +1,6 @@
 //! `zkServer-initialize.sh`: creates empty data directories.
 
+use super::super::container::create_data_dir;
 use super::cannot;
 use super::environment::{DataDirs, Environment};
 use super::pid_file::PidFile;
@@ -70,7 +71,8 @@ fn create(dirs: &DataDirs, id: Option<i64>) -> Result<(), String> {
         let (myid, version_dir) = (dir.join("myid"), dir.join("version-2"));
         fs::remove_file(&myid).or_else(allow_missing).map_err(cannot("remove", &myid))?;
         fs::remove_dir_all(&version_dir).or_else(allow_missing).map_err(cannot("remove", &version_dir))?;
-        fs::create_dir_all(&version_dir).map_err(cannot("create", &version_dir))?;
+        create_data_dir(dir).map_err(cannot("create", dir))?;
+        storage::permissions::create_dir_all(&version_dir).map_err(cannot("create", &version_dir))?;
     }
     let (myid, marker) = (dirs.data.join("myid"), dirs.data.join("initialize"));
     match id {
