@@ -1,10 +1,10 @@
-//! The usual mistake in a rotation: one member restarts with a peer certificate from another CA.
+//! Which certificates make a peer. The usual mistake in a rotation: one member restarts with a certificate from another CA.
 
-use crate::support::certificates::{ECDSA, MEMBER, Pki};
+use crate::support::certificates::{CLIENT, ECDSA, MEMBER, Pki, secure_client_port};
 use crate::support::zookeeper::{self, Ensemble, Setup};
 use crate::support::{Addresses, Cluster, Kind, free_ports, quorate_binary, wait};
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A trusted and an untrusted CA, each with a key and a certificate in `member.pem`.
@@ -102,4 +102,112 @@ fn zookeeper_rejects_a_peer_whose_certificate_has_no_allowed_host() {
         ensemble.servers[..2].iter().all(|server| server.log().contains("none of the allowed hosts"))
     });
     assert_eq!(ensemble.servers[2].mode(), None);
+}
+
+#[test]
+fn zookeeper_rejects_an_applications_certificate_by_default() {
+    let pki = Pki::new("ca", ECDSA);
+    let member = key_store(&pki, "member", "member", MEMBER);
+    // The same subject does not make a peer.
+    let application = key_store(&pki, "application", "member", "subjectAltName=DNS:application.test\n");
+    let mut ensemble = quorum_tls_ensemble(&pki, [&member, &member, &application].map(|path| key_store_line(path)));
+    ensemble.servers.iter_mut().for_each(|server| server.spawn());
+
+    ensemble.servers[..2].iter().for_each(|server| server.wait_serving());
+    let reason = "application.test, but the connection comes from";
+    wait(reason, || ensemble.servers[..2].iter().all(|server| server.log().contains(reason)));
+    wait("the verdict to name the certificate", || {
+        quorate(&["zk", "status", "--servers", &ensemble.servers[0].address()]).contains("#peer_rejected")
+    });
+    assert_eq!(ensemble.servers[2].mode(), None);
+}
+
+/// No certificate has an IP address, and reverse lookups are off, so only the lines can admit a peer.
+#[test]
+fn zookeeper_accepts_a_certificate_for_the_host_of_any_line() {
+    let pki = Pki::new("ca", ECDSA);
+    let stores = ["one", "two", "three"].map(|name| key_store(&pki, name, name, "subjectAltName=DNS:localhost\n"));
+    let mut ensemble = quorum_tls_ensemble(&pki, stores.map(|path| key_store_line(&path)));
+    let lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.replace("127.0.0.1", "localhost")).collect();
+    ensemble.servers.iter().for_each(|server| server.set_membership(&lines));
+    ensemble.respawn_all();
+}
+
+#[test]
+fn zookeeper_accepts_a_shared_certificate_without_hosts_during_its_renewal() {
+    let pki = Pki::new("ca", ECDSA);
+    let [old, new] = ["old", "new"].map(|name| key_store(&pki, name, "shared", "extendedKeyUsage=serverAuth,clientAuth\n"));
+    quorum_tls_ensemble(&pki, [&old, &old, &new].map(|path| key_store_line(path))).respawn_all();
+}
+
+#[test]
+fn zookeeper_uses_separate_stores_for_each_direction() {
+    let (servers, clients) = (Pki::new("servers", ECDSA), Pki::new("clients", ECDSA));
+    let server = key_store(&servers, "server", "server", &MEMBER.replace(",clientAuth", ""));
+    key_store(&clients, "client", "client", &format!("{CLIENT}subjectAltName=IP:127.0.0.1\n"));
+    clients.openssl(&[
+        "pkcs12",
+        "-export",
+        "-in",
+        "client.crt",
+        "-inkey",
+        "client.key",
+        "-passout",
+        "pass:secret",
+        "-out",
+        "c.p12",
+    ]);
+    let lines = [
+        key_store_line(&server),
+        format!("ssl.quorum.client.keyStore.location={}", clients.path("c.p12").display()),
+        "ssl.quorum.client.keyStore.password=secret".to_owned(),
+        format!("ssl.quorum.server.trustStore.location={}", clients.path("ca.crt").display()),
+        "ssl.quorum.server.trustStore.type=PEM".to_owned(),
+    ];
+    quorum_tls_ensemble(&servers, [(); 3].map(|()| lines.join("\n"))).respawn_all();
+}
+
+#[test]
+fn zookeeper_verifies_clients_with_the_server_trust_store() {
+    let (port, clients) = (free_ports(1)[0], Pki::new("clients", ECDSA));
+    let (servers, tls) = secure_client_port(port);
+    let application = key_store(&clients, "application", "application", CLIENT);
+    let trust_store = format!("ssl.server.trustStore.location={}", clients.path("ca.crt").display());
+    let settings = [&tls, &trust_store, "ssl.server.trustStore.type=PEM"];
+    let _ensemble = Ensemble::start_with(&[zookeeper::Kind::Quorate], &Setup { settings: &settings, ..Setup::default() });
+
+    let whoami = |more_flags: &str| {
+        let [trusted, own] = ["ca.pem", "server.pem"].map(|name| servers.path(name).display().to_string());
+        let stores = format!("-Dzookeeper.ssl.trustStore.location={trusted} -Dzookeeper.ssl.keyStore.location={own}");
+        let mut command = Command::new(quorate_binary());
+        command.env("CLIENT_JVMFLAGS", format!("-Dzookeeper.client.secure=true {stores} {more_flags}"));
+        command.args(["zk", "whoami", "--servers", &format!("127.0.0.1:{port}")]).output().unwrap()
+    };
+    let output = whoami(&format!("-Dzookeeper.ssl.client.keyStore.location={}", application.display()));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("CN=application"), "{output:?}");
+    let output = whoami("");
+    assert!(!output.status.success(), "{output:?}");
+}
+
+/// Issues a certificate, and returns the PEM file that also has its key.
+fn key_store(pki: &Pki, name: &str, common_name: &str, extensions: &str) -> PathBuf {
+    pki.issue(name, common_name, extensions, "90");
+    let path = pki.path(&format!("{name}.pem"));
+    fs::write(&path, ["key", "crt"].map(|part| fs::read(pki.path(&format!("{name}.{part}"))).unwrap()).concat()).unwrap();
+    path
+}
+
+fn key_store_line(path: &Path) -> String {
+    format!("ssl.quorum.keyStore.location={}", path.display())
+}
+
+/// Prepares three servers that trust the CA of `pki`, each with its own additional lines.
+fn quorum_tls_ensemble(pki: &Pki, lines: [String; 3]) -> Ensemble {
+    let trust_store = format!("ssl.quorum.trustStore.location={}", pki.path("ca.crt").display());
+    let settings = ["sslQuorum=true", "ssl.quorum.trustStore.type=PEM", &trust_store];
+    let ensemble = Ensemble::prepare(&[zookeeper::Kind::Quorate; 3], &Setup { settings: &settings, ..Setup::default() });
+    for (server, lines) in ensemble.servers.iter().zip(lines) {
+        fs::write(&server.config, format!("{}{lines}\n", fs::read_to_string(&server.config).unwrap())).unwrap();
+    }
+    ensemble
 }

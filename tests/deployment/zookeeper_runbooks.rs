@@ -16,7 +16,6 @@ quorate.ssl.key.file=server.key
 ssl.trustStore.location=ca.crt
 ssl.trustStore.type=PEM
 sslQuorum=true
-fips-mode=false
 ssl.quorum.keyStore.location=peer.crt
 ssl.quorum.keyStore.type=PEM
 quorate.ssl.quorum.key.file=peer.key

@@ -2,9 +2,11 @@
 
 use crate::support::quorate_binary;
 use std::fs;
+use std::io::Read;
 use std::net::TcpListener;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::{Command, Output, Stdio};
 
 fn check(arguments: &[&str], variables: &[(&str, &str)]) -> Output {
     let mut check = Command::new(quorate_binary());
@@ -124,4 +126,35 @@ fn strict_check_fails_only_on_warnings() {
         assert!(String::from_utf8_lossy(&report).contains("has no effect, although it looks like a SECURITY setting"));
         assert_eq!(check(&["--strict", &file], &[]).status.code(), Some(1));
     }
+}
+
+#[test]
+fn check_reports_the_flags_that_only_the_running_java_server_has() {
+    let root = tempfile::tempdir().expect("create temp dir");
+    let text = format!("dataDir={}\nclientPort=0\nadmin.enableServer=false\nsnapCount=7\n", root.path().join("data").display());
+    let config = write_file(root.path(), "zoo.cfg", &text);
+    write_file(root.path(), "options", "-Dzookeeper.enforce.auth.enabled=true -Dzookeeper.enforce.auth.schemes=digest");
+
+    // A shell stands in for the JVM, until its input is closed.
+    let mut java = Command::new("sh");
+    java.arg0("java").args(["-c", "echo; read line", "-Djute.maxbuffer=2000000", "@options"]);
+    java.args(["-Dzookeeper.snapCount=8", "-Dzookeeper.log.dir=logs", "-Dlog4j.debug=true", "Main", "zoo.cfg"]);
+    java.env("JAVA_TOOL_OPTIONS", "-Djute.maxbuffer=1 -Dzookeeper.ssl.keyStore.password=hidden").current_dir(root.path());
+    let mut java = java.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("start sh");
+    java.stdout.take().expect("stdout is piped").read_exact(&mut [0]).expect("sh has started");
+
+    let missing = |flags: &str| -> Vec<String> {
+        let report = stdout(&check(&[&config], &[("JVMFLAGS", flags)]));
+        report.lines().filter_map(|line| Some(line.split_once(") has -D")?.1.split(',').next()?.to_owned())).collect()
+    };
+    let expected = [
+        "jute.maxbuffer=2000000 from its command line",
+        "zookeeper.enforce.auth.enabled=true from options",
+        "zookeeper.enforce.auth.schemes=… from options",
+        "zookeeper.ssl.keyStore.password=… from JAVA_TOOL_OPTIONS",
+    ];
+    assert_eq!(missing(""), expected);
+    let copied = format!("@{}/options -Dzookeeper.ssl.keyStore.password=hidden", root.path().display());
+    assert_eq!(missing(&format!("{copied} -Djute.maxbuffer=3000000")), expected[..1]);
+    java.wait().expect("sh exits");
 }

@@ -5,7 +5,6 @@ use crate::support::zookeeper::client::{Client, acl};
 use crate::support::zookeeper::{Ensemble, Kind, Setup};
 use crate::support::{free_ports, http_get, quorate_binary, stderr_text};
 use std::fs;
-use std::net::TcpStream;
 use std::process::Command;
 use znodes::WriteOp;
 
@@ -17,13 +16,6 @@ fn admin_commands_are_authorized_by_certificate() {
 #[test]
 fn unified_admin_port_serves_http_and_https() {
     check_port_unification(Kind::Quorate);
-}
-
-#[test]
-fn missing_key_store_disables_the_admin_server() {
-    let ensemble = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &["admin.forceHttps=true"], ..Setup::default() });
-    assert!(ensemble.servers[0].log().contains("requires ssl.quorum.keyStore.location"));
-    assert!(TcpStream::connect(("127.0.0.1", ensemble.servers[0].admin)).is_err());
 }
 
 #[test]

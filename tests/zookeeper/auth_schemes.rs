@@ -37,17 +37,14 @@ pub fn check_algorithm_and_ensemble_name(kind: Kind) {
 }
 
 pub fn check_disabled_digest(kind: Kind) {
-    // The name alone does not enable the `ensemble` scheme.
-    let settings = &["DigestAuthenticationProvider.enabled=false", "ensembleAuthName=east"];
+    let settings = &["DigestAuthenticationProvider.enabled=false"];
     let ensemble = Ensemble::start_with(&[kind], &Setup { settings, ..Setup::default() });
     let server = &ensemble.servers[0];
     assert_eq!(Client::new(server).try_write(restrict_root()), ErrorCode::InvalidAcl.number());
     for (scheme, credentials) in [("digest", "super:super"), ("ensemble", "east")] {
         assert_eq!(Client::new(server).authenticate(scheme, credentials), Some(Err(ErrorCode::AuthFailed.number())), "{scheme}");
     }
-    for warning in ["superDigest has no effect", "ensembleAuthName has no effect"] {
-        assert!(kind.is_java() || server.log().contains(warning), "{warning}");
-    }
+    assert!(kind.is_java() || server.log().contains("superDigest has no effect"));
 }
 
 /// Grants access only to `ann:secret`, hashed with SHA3-256.

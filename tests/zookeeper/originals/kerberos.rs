@@ -197,7 +197,7 @@ fn quorum_kerberos_works_under_either_leader() {
 
 #[test]
 fn only_principals_of_member_hosts_may_join() {
-    let Some(realm) = Realm::start(&[&SERVERS[..], &["bob"]].concat(), "1h") else { return };
+    let Some(realm) = Realm::start(&[&SERVERS[..], &["bob", "HTTP/127.0.0.1"]].concat(), "1h") else { return };
     let mut ensemble = ensemble(&realm, [Kind::Quorate; 3], &["reconfigEnabled=true", "skipACL=yes"]);
     let lines: Vec<String> = ensemble.servers[..2].iter().map(|server| server.line.clone()).collect();
     for server in &mut ensemble.servers[..2] {
@@ -205,6 +205,10 @@ fn only_principals_of_member_hosts_may_join() {
         server.spawn();
     }
     ensemble.wait_serving();
+    configure_jaas(&realm, &mut ensemble.servers[2], SERVERS[2], &realm.section("QuorumLearner", "HTTP/127.0.0.1"));
+    ensemble.servers[2].restart_as(Kind::Quorate);
+    wait_for_line(&ensemble.servers[..2], "principal HTTP/127.0.0.1@HOME.TEST is not authorized: its service name or realm");
+
     let cache = section("QuorumLearner", &format!("useTicketCache=true ticketCache=\"{}\"", realm.kinit(SERVERS[2])));
     for (learner, identity) in [(realm.section("QuorumLearner", "bob"), "bob"), (cache, SERVERS[2])] {
         configure_jaas(&realm, &mut ensemble.servers[2], SERVERS[2], &learner);

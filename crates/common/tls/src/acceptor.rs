@@ -123,10 +123,12 @@ async fn handshake(
     let settings = context.settings();
     if settings.check_client_addresses
         && let Some(client) = &client
+        && !settings.known_peers.as_ref().is_some_and(|peers| peers.contains(settings.policy, client, &session))
         && !check_address(settings, client, peer_ip).await?
     {
+        let remark = if settings.known_peers.is_some() { ", and no member has such a host" } else { "" };
         let reason = format!(
-            "peer certificate is valid for {}, but the connection comes from {}",
+            "peer certificate is valid for {}, but the connection comes from {}{remark}",
             settings.policy.describe_hosts(client),
             peer_ip.to_canonical()
         );

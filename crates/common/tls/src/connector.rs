@@ -84,6 +84,7 @@ impl Connector {
     /// them or for the socket's address (`ZKTrustManager`).
     pub async fn secure(&self, socket: TcpStream, hosts: Option<&[&str]>) -> Result<EncryptedSocket> {
         let (session, socket, server) = self.handshake(socket, None, None).await?;
+        let server = self.unless_known(server, &session);
         self.check_hosts(&socket, server, hosts).await?;
         Ok(EncryptedSocket::new(socket, session))
     }
@@ -91,8 +92,15 @@ impl Connector {
     /// Like `connect`, but verifies `hosts` as `secure` does. `server_name` is only sent as SNI.
     pub async fn connect_to_any(&self, socket: TcpStream, server_name: &str, hosts: Option<&[&str]>) -> Result<Stream> {
         let (session, socket, server) = self.handshake(socket, Some(server_name), None).await?;
+        let server = self.unless_known(server, &session);
         self.check_hosts(&socket, server, hosts).await?;
         Ok(Stream::secure(session, socket, self.last_alert.clone()))
+    }
+
+    /// Returns the certificate if its hosts still need a check.
+    fn unless_known(&self, server: Option<Certificate>, session: &Session) -> Option<Certificate> {
+        let Some(peers) = &self.settings.known_peers else { return server };
+        server.filter(|server| !peers.contains(self.settings.policy, server, session))
     }
 
     async fn check_hosts(&self, socket: &TcpStream, server: Option<Certificate>, hosts: Option<&[&str]>) -> Result<()> {

@@ -123,9 +123,12 @@ impl LoadedTlsFiles {
     pub(crate) fn read(settings: &Settings, paths: &TlsPaths<'_>, part: Part) -> Result<LoadedTlsFiles, TlsSetupError> {
         let mut files = LoadedTlsFiles::default();
         match (part, paths) {
-            (Part::KeyPair, TlsPaths { identity: Some(CertificateAndKeyPaths { certificate, key }), .. }) => {
-                let read = |path| LoadedFile::read(path, &settings.key_store);
-                files.identity = Some((read(certificate)?, read(key)?));
+            (Part::KeyPair, TlsPaths { identity: Some(identity), .. }) => {
+                let store = match &settings.client_key_store {
+                    Some(store) if settings.client_identity.as_ref() == Some(*identity) => store,
+                    _ => &settings.key_store,
+                };
+                files.identity = Some((LoadedFile::read(&identity.certificate, store)?, LoadedFile::read(&identity.key, store)?));
             }
             (Part::Authorities, TlsPaths { ca_file: Some(path), .. }) => {
                 files.ca_file = Some(LoadedFile::read(path, &settings.trust_store)?);

@@ -152,6 +152,11 @@ impl Session {
         if self.is_revoked { Err(revoked()) } else { Ok(()) }
     }
 
+    /// The certificate that this side presents.
+    pub(crate) fn local_certificate(&self) -> Option<Certificate> {
+        Certificate::new(self.ssl.ssl().certificate()?.to_owned())
+    }
+
     pub(crate) fn attach(&mut self, transport: Transport) {
         self.ssl.get_mut().transport = transport;
     }

@@ -1,6 +1,7 @@
 //! TLS settings: certificate paths and peer verification rules.
 
 use super::ciphers::ProtocolSettings;
+use super::known_peers::KnownPeers;
 use super::policy::Policy;
 use super::store::StoreFormatAndPassword;
 use std::path::PathBuf;
@@ -14,6 +15,8 @@ pub struct Settings {
     pub key_store: StoreFormatAndPassword,
     /// The certificate presented to servers instead of `identity`.
     pub client_identity: Option<CertificateAndKeyPaths>,
+    /// Format and password of `client_identity`, if they differ from `key_store`.
+    pub client_key_store: Option<StoreFormatAndPassword>,
     /// The trusted CA certificates. Defaults to the system's.
     pub ca_file: Option<PathBuf>,
     /// Format and password of `ca_file`.
@@ -34,6 +37,8 @@ pub struct Settings {
     pub check_client_addresses: bool,
     /// Check client addresses without DNS lookups.
     pub skip_dns_lookups: bool,
+    /// Certificates that pass `check_client_addresses`, and the check of `Connector::secure`, at any address.
+    pub known_peers: Option<KnownPeers>,
     /// Skip verification of the server certificate.
     pub insecure_skip_verify: bool,
     /// The name that a server certificate must match, instead of the dialed host.

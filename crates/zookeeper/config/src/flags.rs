@@ -7,10 +7,12 @@
 //! ```
 
 mod options;
+mod running;
 mod script;
 
 use super::error::{ConfigError, KeySource};
 use cli::text;
+pub use running::{find_java_servers, read_from_process};
 pub use script::UNKNOWN;
 use script::{ShellVariables, VariableValueWord};
 use std::path::{Path, PathBuf};
@@ -130,7 +132,7 @@ fn collect(
             Syntax::Shell => script.words(name).into_iter().map(without_stray_quotes).collect(),
             Syntax::Jdk => script.jdk_options(name)?,
         };
-        words.into_iter().try_for_each(|word| found.add(word, 0))?;
+        words.into_iter().try_for_each(|word| found.add(word, 0, &Path::to_owned))?;
     }
     Ok(found)
 }
@@ -162,8 +164,8 @@ impl SystemPropertyFlag {
 }
 
 impl SystemPropertyFlags {
-    /// Adds a `-D` option, or the options in the file that `option` names.
-    fn add(&mut self, option: VariableValueWord, depth: usize) -> Result<(), ConfigError> {
+    /// Adds a `-D` option, or the options in the file that `option` names. `locate` maps that name to a path of this process.
+    fn add(&mut self, option: VariableValueWord, depth: usize, locate: &dyn Fn(&Path) -> PathBuf) -> Result<(), ConfigError> {
         let VariableValueWord { text, location, conditional } = option;
         let argument_file = text.strip_prefix('@').filter(|path| !path.is_empty() && !path.starts_with('@'));
         if let Some(property) = text.strip_prefix("-D") {
@@ -177,7 +179,7 @@ impl SystemPropertyFlags {
             if depth == FILE_DEPTH_MAX {
                 return Err(error("option files are nested too deeply"));
             }
-            let bytes = text::read(Path::new(path)).map_err(|reason| error(&reason.to_string()))?;
+            let bytes = text::read(&locate(Path::new(path))).map_err(|reason| error(&reason.to_string()))?;
             let chars: Vec<char> = String::from_utf8_lossy(&bytes).chars().collect();
             let source = |at: usize| KeySource::Line(path.into(), 1 + chars[..at].iter().filter(|&&c| c == '\n').count());
             let options = match argument_file {
@@ -185,7 +187,7 @@ impl SystemPropertyFlags {
                 None => options::split(&chars, source)?,
             };
             for (at, text) in options {
-                self.add(VariableValueWord { text, location: source(at), conditional }, depth + 1)?;
+                self.add(VariableValueWord { text, location: source(at), conditional }, depth + 1, locate)?;
             }
         } else if text.starts_with("-javaagent:") {
             self.agents.extend(text.split('=').next().map(|agent| agent.replace(UNKNOWN, "…")));

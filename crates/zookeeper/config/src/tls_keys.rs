@@ -56,6 +56,19 @@ pub fn identity(
     Ok(CertificateAndKeyPaths { certificate: path, key })
 }
 
+/// The certificate that a client presents: that of `client.keyStore`, or else of `keyStore` (Java: `buildClientKeyManager`).
+pub fn client_identity(
+    values: &impl KeyLookup,
+    prefix: &str,
+    key_file: &str,
+) -> Result<Option<(CertificateAndKeyPaths, StoreFormatAndPassword)>, ConfigError> {
+    if let Some((path, format)) = store(values, prefix, "client.keyStore")? {
+        return Ok(Some((CertificateAndKeyPaths { certificate: path.clone(), key: path }, format)));
+    }
+    let Some((path, format)) = store(values, prefix, "keyStore")? else { return Ok(None) };
+    Ok(Some((identity(values, key_file, path, &format)?, format)))
+}
+
 /// The trust store of the whole JVM, which applies where ZooKeeper has none of its own.
 pub fn jvm_trust_store(values: &impl KeyLookup) -> Option<(PathBuf, StoreFormatAndPassword)> {
     let path = Some(values.text("javax.net.ssl.trustStore")).filter(|path| !path.is_empty())?;

@@ -20,10 +20,7 @@ quorate.{{ . }}.key.file: /etc/quorate/tls/tls.key
 {{ . }}.trustStore.type: PEM
 {{ . }}.trustStore.location: /etc/quorate/tls/ca.crt
 {{- end }}
-# Verify host names. The servers share a certificate. Requiring a server's name in it keeps out the CA's other
-# certificates, without the reverse DNS lookup that checking a peer's address would need.
-fips-mode: false
-ssl.quorum.clientHostnameVerification: false
+# The servers share a certificate. Requiring a server's name in it keeps out the CA's other certificates.
 quorate.ssl.quorum.allowedHostnames: {{ include "quorate.fullname" . }}-0.{{ include "quorate.domain" . }}
 {{- else }}
 clientPort: {{ include "quorate.clientPort" . }}

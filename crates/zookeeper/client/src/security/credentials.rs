@@ -86,7 +86,7 @@ fn kerberos(module: &LoginModule, properties: &ClientProperties) -> Result<Sasl,
         user: properties.get("zookeeper.sasl.client.username").unwrap_or("zookeeper").to_owned(),
         realm: properties.get("zookeeper.server.realm").map(str::to_owned),
         canonicalizes_host: properties.boolean("zookeeper.sasl.client.canonicalize.hostname", true)?,
-        resolves_address: properties.boolean("zookeeper.sasl.client.allowReverseDnsLookup", true)?,
+        resolves_address: properties.boolean("zookeeper.sasl.client.allowReverseDnsLookup", false)?,
     };
     Ok(Sasl::kerberos(krb5_module::initiator(module)?, service))
 }

@@ -6,7 +6,7 @@ use crate::encryption::{HostCheck, Transport};
 use std::path::PathBuf;
 use tls::{Connector, Policy, Settings};
 use zookeeper_config::error::ConfigError;
-use zookeeper_config::tls_keys::{KeyLookup, identity, jvm_trust_store, protocol, store};
+use zookeeper_config::tls_keys::{KeyLookup, client_identity, jvm_trust_store, protocol, store};
 
 const CRL_FILE: &str = "zookeeper.quorate.ssl.crl.file";
 const KEY_FILE: &str = "zookeeper.quorate.ssl.key.file";
@@ -20,19 +20,18 @@ pub(super) fn transport(properties: &ClientProperties) -> Result<Transport, Conf
     }
     properties.check_resolved(is_tls_setting)?;
     check_support(properties)?;
-    let (key_path, key_store) = store(properties, TLS_PREFIX, "keyStore")?.unzip();
-    let key_store = key_store.unwrap_or_default();
+    let (identity, key_store) = client_identity(properties, TLS_PREFIX, KEY_FILE)?.unzip();
     let (ca_file, trust_store) = store(properties, TLS_PREFIX, "trustStore")?.or_else(|| jvm_trust_store(properties)).unzip();
     let mut warnings = Vec::new();
     let settings = Settings {
         policy: Policy::Java,
-        identity: key_path.map(|path| identity(properties, KEY_FILE, path, &key_store)).transpose()?,
-        key_store,
+        identity,
+        key_store: key_store.unwrap_or_default(),
         ca_file,
         trust_store: trust_store.unwrap_or_default(),
         crl_file: properties.get(CRL_FILE).map(PathBuf::from),
         check_server_revocation: true,
-        skip_dns_lookups: !properties.boolean("zookeeper.ssl.allowReverseDnsLookup", true)?,
+        skip_dns_lookups: !properties.boolean("zookeeper.ssl.allowReverseDnsLookup", false)?,
         protocol: protocol(properties, TLS_PREFIX, &mut warnings)?,
         ..Settings::default()
     };

@@ -5,7 +5,7 @@ use super::jaas::{JaasConfig, LoginModule, PROPERTY as JAAS};
 use super::kerberos_auth;
 use super::keys::{SASL_PROVIDER, X509_PROVIDER};
 use super::sources::ConfiguredValues;
-use crate::{AcceptedPeerCredentials, ClientKerberosSettings, LocalPeerCredentials, LoginSettings, PeerAcceptor, PeerAuth};
+use crate::{AcceptedPeerCredentials, ClientKerberosSettings, LocalPeerCredentials, LoginSettings, PeerAuth};
 use std::collections::BTreeMap;
 
 /// Login modules that only hold their options. Kafka's guides use Kafka's modules in place of ZooKeeper's.
@@ -21,16 +21,6 @@ enum SaslMechanism {
     Passwords(Vec<(String, String)>),
     /// Kerberos, configured by this login module.
     Kerberos(LoginModule),
-}
-
-/// Java ignores a JAAS file that zoo.cfg names, so an unusable one must not prevent startup.
-pub(super) fn discard_unusable_jaas_key(values: &mut ConfiguredValues, warnings: &mut Vec<String>) {
-    if values.is_from_file(JAAS)
-        && !values.is_true("quorum.auth.enableSasl")
-        && let Err(error) = logins(values, &mut Vec::new())
-    {
-        warnings.extend(values.discard(JAAS, &error.to_string()));
-    }
 }
 
 /// Builds the client authentication settings from the keys and jaas.conf.
@@ -80,6 +70,9 @@ fn client_mechanism(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Re
     let Some(jaas) = jaas else { return Ok(None) };
     let name = values.text("sasl.serverconfig");
     let Some(mechanism) = section_mechanism(values, &jaas, name, warnings)? else {
+        if values.is_set("sasl.serverconfig") {
+            return Err(values.invalid("sasl.serverconfig", &format!("names no section of {}", jaas.path.display())));
+        }
         warnings.push(format!("{} has no section {name}: SASL is disabled for clients", jaas.path.display()));
         return Ok(None);
     };
@@ -125,14 +118,17 @@ pub(super) fn peer_logins(
             .ok_or_else(|| ConfigError::File { path: jaas.path.clone(), reason: format!("missing section {name}") })
     };
 
-    let accepted = match section("quorum.auth.server.saslLoginContext", warnings)? {
+    let server = section("quorum.auth.server.saslLoginContext", warnings)?;
+    let learner = section("quorum.auth.learner.saslLoginContext", warnings)?;
+    let accepted = match server {
         SaslMechanism::Passwords(options) => AcceptedPeerCredentials::Passwords(passwords(options)),
         SaslMechanism::Kerberos(module) => {
-            AcceptedPeerCredentials::Kerberos(PeerAcceptor::new(kerberos_auth::acceptor(values, &module, warnings)?))
+            let learner = if let SaslMechanism::Kerberos(learner) = &learner { learner.option("principal") } else { None };
+            AcceptedPeerCredentials::Kerberos(kerberos_auth::peer_acceptor(values, &module, learner, warnings)?)
         }
     };
 
-    let local = match section("quorum.auth.learner.saslLoginContext", warnings)? {
+    let local = match learner {
         _ if !values.is_true(LEARNER_REQUIRED) => None,
         SaslMechanism::Passwords(options) => Some(learner_password(values, &jaas, &options)?),
         SaslMechanism::Kerberos(module) => {
@@ -185,6 +181,11 @@ fn section_mechanism(
     // Kerberos takes precedence over passwords (Java: `SecurityUtils.createSaslServer`).
     Ok(Some(match section.modules.iter().find(|module| module.class == kerberos_auth::MODULE) {
         Some(module) => zookeeper_config::krb5_conf::check_file(values).map(|()| SaslMechanism::Kerberos(module.clone()))?,
+        // Java also applies the key's default, which would lock out every user of passwords after an upgrade.
+        None if values.is_set("fips-mode") && values.is_true("fips-mode") => {
+            let problem = format!("forbids DIGEST-MD5, which section {name} of {} uses: use Kerberos", jaas.path.display());
+            return Err(values.invalid("fips-mode", &format!("{problem}, or set fips-mode=false")));
+        }
         None => SaslMechanism::Passwords(section.modules.iter().flat_map(|module| module.options.clone()).collect()),
     }))
 }
@@ -206,6 +207,9 @@ fn required_schemes(values: &ConfiguredValues) -> Result<Vec<String>, ConfigErro
         };
     }
 
+    if values.is_set("enforce.auth.schemes") && !values.is_set("enforce.auth.enabled") {
+        return Err(values.invalid("enforce.auth.schemes", "requires enforce.auth.enabled=true"));
+    }
     if !values.is_true("enforce.auth.enabled") {
         return Ok(Vec::new());
     }

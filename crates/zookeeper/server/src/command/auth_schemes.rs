@@ -21,11 +21,11 @@ pub(super) fn apply(values: &ConfiguredValues, config: &mut Config, warnings: &m
 
     let file_encoding = values.system_properties.get("file.encoding").unwrap_or_default();
     config.charset = charset(file_encoding.as_deref(), warnings);
-    config.logins.ensemble_names = ensemble_names(values, warnings);
+    config.logins.ensemble_names = ensemble_names(values)?;
 
     config.digest_scheme = values.is_true(ENABLED) || values.has_provider(DIGEST_PROVIDER);
     if config.digest_scheme && !values.is_true(ENABLED) {
-        warnings.push(format!("{ENABLED}=false has no effect, as in Java: remove the authProvider key for {DIGEST_PROVIDER}"));
+        return Err(values.invalid(ENABLED, &format!("conflicts with the authProvider key for {DIGEST_PROVIDER}: remove one")));
     }
     if !config.digest_scheme && config.logins.required.iter().any(|scheme| scheme == "digest") {
         return Err(values.invalid("enforce.auth.schemes", &format!("requires {ENABLED}=true")));
@@ -57,10 +57,10 @@ fn charset(file_encoding: Option<&str>, warnings: &mut Vec<String>) -> Charset {
     }
 }
 
-fn ensemble_names(values: &ConfiguredValues, warnings: &mut Vec<String>) -> Option<Vec<String>> {
+fn ensemble_names(values: &ConfiguredValues) -> Result<Option<Vec<String>>, ConfigError> {
     let is_enabled = values.has_provider(ENSEMBLE_PROVIDER);
     if !is_enabled && values.is_set(ENSEMBLE_NAME) {
-        warnings.push(format!("{ENSEMBLE_NAME} has no effect, as in Java: add authProvider.ensemble={ENSEMBLE_PROVIDER}"));
+        return Err(values.invalid(ENSEMBLE_NAME, &format!("requires authProvider.ensemble={ENSEMBLE_PROVIDER}")));
     }
-    is_enabled.then(|| values.text(ENSEMBLE_NAME).split_terminator(',').map(|name| name.trim().to_owned()).collect())
+    Ok(is_enabled.then(|| values.text(ENSEMBLE_NAME).split_terminator(',').map(|name| name.trim().to_owned()).collect()))
 }

@@ -1,6 +1,6 @@
 //! Builds a server's settings from the keys, with Java's rules for valid combinations.
 
-use super::auth::{discard_unusable_jaas_key, logins, peer_logins};
+use super::auth::{logins, peer_logins};
 use super::encryption::{apply_admin_tls, client_tls, peer_tls};
 use super::error::ConfigError;
 use super::keys::{PROMETHEUS_PROVIDER, SASL_PROVIDER, X509_PROVIDER};
@@ -68,8 +68,6 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     }
     config.client_address = config.add_listen_addresses(client_address(values, ClientPort::Plaintext, own_line, &ensemble)?);
     values.check_rejected(distributed.then_some(&ensemble), warnings)?;
-    values.discard_incomplete_tls(config.client_address.is_some(), warnings);
-    discard_unusable_jaas_key(values, warnings);
 
     let values = &*values;
     config.secure_client_address = config.add_listen_addresses(client_address(values, ClientPort::Secure, own_line, &ensemble)?);
@@ -121,7 +119,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
 
     config.client_tls = client_tls(values, warnings)?;
     listed_tls::prepare(values, &mut config, warnings);
-    config.peer_tls = if distributed { peer_tls(values, warnings)? } else { None };
+    config.peer_tls = if distributed { peer_tls(values, config.own_server(), warnings)? } else { None };
     // A leader needs the scheme to check the writes of other servers' TLS clients.
     let has_secure_line = config.ensemble.servers.values().any(|server| server.secure_client.is_some());
     config.x509_in_acls = config.client_tls.is_some() || has_secure_line || values.has_provider(X509_PROVIDER);
@@ -130,7 +128,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
     config.sasl_wildcard_user = Some(values.text("letAnySaslUserDoX").to_owned()).filter(|text| !text.is_empty());
 
     // These steps depend on the authentication and TLS settings above.
-    apply_admin_tls(values, &mut config, warnings);
+    apply_admin_tls(values, &mut config, warnings)?;
     auth_schemes::apply(values, &mut config, warnings)?;
     warnings.extend(exposed_data_warning(values, &config));
 

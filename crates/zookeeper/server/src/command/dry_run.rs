@@ -42,6 +42,7 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
         warnings.extend(directories::warnings(dir, LOCK_FILE));
     }
     warnings.extend(ports::warnings(listen_addresses(&config)));
+    warnings.extend(running_java_warnings(path, &values, &config));
 
     let format_address = |address: Option<std::net::SocketAddr>| address.map_or("none".to_owned(), |address| address.to_string());
     facts.push(("clients", format_address(config.client_address)));
@@ -87,6 +88,18 @@ pub fn check_jaas(path: &Path) -> Result<CheckReport, StartupFailure> {
     let mut facts: Vec<_> = config.into_iter().flat_map(|config| config.sections).map(describe).collect();
     facts.push(("effect", format!("check zoo.cfg with JVMFLAGS=-D{}={}", jaas::PROPERTY, cli::text::shell_word(path.display()))));
     Ok(CheckReport { facts, warnings: Vec::new() })
+}
+
+/// Warns about the flags of a Java server that runs with this file or on its ports.
+fn running_java_warnings(path: &Path, values: &ConfiguredValues, config: &Config) -> Vec<String> {
+    // The HTTP ports are left out: any other Java application may hold 8080.
+    let client_ports = [config.client_address, config.secure_client_address].into_iter().flatten().map(|address| address.port());
+    let election_ports =
+        config.own_server().into_iter().flat_map(|server| &server.addresses).map(|address| address.election_port);
+    let ports: Vec<u16> = client_ports.chain(election_ports).collect();
+
+    let servers = flags::find_java_servers(path, &ports);
+    servers.into_iter().flat_map(|pid| values.missing_flag_warnings(pid, flags::read_from_process(pid))).collect()
 }
 
 fn describe_client_tls(config: &Config, values: &ConfiguredValues) -> String {

@@ -3,8 +3,9 @@
 use super::error::ConfigError;
 use super::jaas::LoginModule;
 use super::sources::ConfiguredValues;
-use crate::{AcceptedPeerCredentials, ClientKerberosSettings, Config, LocalPeerCredentials, PeerInitiator};
-use kerberos::{Acceptor, NameRules};
+use crate::{AcceptedPeerCredentials, ClientKerberosSettings, Config, LocalPeerCredentials, PeerAcceptor, PeerInitiator};
+use kerberos::{Acceptor, NameRules, Principal};
+use std::collections::BTreeSet;
 use std::sync::mpsc;
 use std::time::Duration;
 use zookeeper_config::krb5_conf::Krb5Conf;
@@ -12,6 +13,7 @@ pub(super) use zookeeper_config::krb5_module::MODULE;
 use zookeeper_config::krb5_module::{self, keys};
 
 const SERVICE: &str = "quorum.auth.kerberos.servicePrincipal";
+const ALLOWED_SERVICES: &str = "quorate.quorum.auth.kerberos.allowedServices";
 /// Maximum time for which a silent KDC delays the start.
 const KDC_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -44,11 +46,7 @@ pub(super) fn client_settings(
 }
 
 /// Builds the acceptor for a section that authenticates incoming connections.
-pub(super) fn acceptor(
-    values: &ConfiguredValues,
-    module: &LoginModule,
-    warnings: &mut Vec<String>,
-) -> Result<Acceptor, ConfigError> {
+fn acceptor(values: &ConfiguredValues, module: &LoginModule, warnings: &mut Vec<String>) -> Result<Acceptor, ConfigError> {
     let problem =
         "Krb5LoginModule requires useKeyTab=true, keyTab=\"…\" and principal=\"…\": tickets are verified with the service key";
     let acceptor = keys(module)?.map(Acceptor).ok_or_else(|| module.error(problem))?;
@@ -66,6 +64,31 @@ pub(super) fn acceptor(
         }
     }
     Ok(acceptor)
+}
+
+/// Builds the acceptor for peers. They must have the service name and realm of `module`'s principal, or of `learner`, the principal
+/// with which this server connects.
+pub(super) fn peer_acceptor(
+    values: &ConfiguredValues,
+    module: &LoginModule,
+    learner: Option<&str>,
+    warnings: &mut Vec<String>,
+) -> Result<PeerAcceptor, ConfigError> {
+    let acceptor = acceptor(values, module, warnings)?;
+    let realm = kerberos::default_realm().map_err(|error| module.error(error))?;
+    let service = |name: &str| {
+        let name = if name.contains('@') { name.to_owned() } else { format!("{name}@{realm}") };
+        Principal::parse(&name).map(|principal| format!("{}@{}", principal.service, principal.realm))
+    };
+
+    let mut services: BTreeSet<String> = learner.into_iter().chain([acceptor.0.principal()]).filter_map(service).collect();
+    for name in values.text(ALLOWED_SERVICES).split_terminator(',').map(str::trim) {
+        match service(name) {
+            Some(allowed) if !name.contains('/') => services.insert(allowed),
+            _ => return Err(values.invalid(ALLOWED_SERVICES, "must be a comma-separated list of NAME@REALM, without hosts")),
+        };
+    }
+    Ok(PeerAcceptor::new(acceptor, services))
 }
 
 /// Builds the initiator with which this server authenticates to its peers.

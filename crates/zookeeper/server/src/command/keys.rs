@@ -91,10 +91,11 @@ impl ZooCfgKey {
     }
 
     /// Whether an invalid `value` means the default. In Java, it does for numeric system properties. Java also compares yes/no keys
-    /// and `admin.enableServer` only against the non-default value, and does not check the range of most counts.
+    /// only against the non-default value, and does not check the range of most counts.
     pub(super) fn defaults_if_invalid(&self, value: &str) -> bool {
         match self.name {
-            "admin.enableServer" | "quorate.admin.restore.maxBytes" => true,
+            _ if self.kind == ValueKind::Bool && self.is_security() => false,
+            "quorate.admin.restore.maxBytes" => true,
             "clientPort" | "secureClientPort" | "tickTime" | "electionAlg" => false,
             _ if matches!(self.support, KeySupport::Ignored(_)) => true,
             _ if self.lookup == JavaKeyLookup::File => {
@@ -115,8 +116,28 @@ impl ZooCfgKey {
             || matches!(self.kind, ValueKind::Number(..)) && self.lookup == JavaKeyLookup::Both && !self.name.starts_with("jute.")
     }
 
+    /// Whether the key decides who has access, or whether traffic is encrypted or audited.
+    pub(super) fn is_security(&self) -> bool {
+        const OTHERS: [&str; 11] = [
+            "secureClientPort",
+            "secureClientPortAddress",
+            "client.portUnification",
+            "4lw.commands.whitelist",
+            "admin.enableServer",
+            "admin.needClientAuth",
+            "admin.forceHttps",
+            "admin.portUnification",
+            "admin.snapshot.enabled",
+            "admin.restore.enabled",
+            "audit.enable",
+        ];
+        let mut sections = security::KEYS.iter().chain(tls::CLIENT_KEYS).chain(tls::PEER_KEYS);
+        !matches!(self.support, KeySupport::Ignored(_))
+            && (OTHERS.contains(&self.name) || sections.any(|key| key.name == self.name))
+    }
+
     /// The common prefix of a key family.
-    fn prefix(&self) -> Option<&'static str> {
+    pub(super) fn prefix(&self) -> Option<&'static str> {
         self.name.strip_suffix('*')
     }
 }

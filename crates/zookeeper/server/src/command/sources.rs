@@ -8,12 +8,12 @@ use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey
 use super::properties::{self, Property};
 use super::system_properties::SystemProperties;
 use super::value::{ValueKind, parse_bool, parse_integer};
-use cli::nearest::is_security_setting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 mod from_flags;
 mod inactive;
+mod running_java;
 mod unknown;
 
 /// Parts of the lowercase name of a key whose value is a secret.
@@ -35,6 +35,8 @@ pub(super) struct ConfiguredValues {
     providers: BTreeSet<String>,
     /// The rejected keys that are set, each with its name in the table and the danger of ignoring it.
     rejected: Vec<(&'static str, LocatedValue, &'static str)>,
+    /// The keys and flags that Java would not read, but that look like security settings.
+    unread: Vec<unknown::UnreadSetting>,
     /// User names by `superUser.N` key.
     super_users: BTreeMap<String, String>,
     /// The system properties that Java's server would have.
@@ -99,7 +101,7 @@ impl ConfiguredValues {
                 self.system_properties.define(format!("zookeeper.{name}"), Ok(value.clone()));
             }
             let Some(key) = key else {
-                self.warnings.push(format!("{location}: {}", unknown::key_warning(&name)));
+                self.record_unread(unknown::unknown_key(LocatedValue { key: name, value, location }));
                 continue;
             };
             self.public_text += &(redacted(&name, &value) + "\n");
@@ -160,6 +162,14 @@ impl ConfiguredValues {
         let line = self.members.iter().find(|property| property.key == member).map_or(0, |property| property.line);
         let location = self.values.get("dynamicConfigFile").map_or_else(|| self.location(line), |entry| entry.location.clone());
         self.values.insert(KEY, LocatedValue { key: KEY.to_owned(), value: port.to_string(), location });
+    }
+
+    /// Warns about a setting that has no effect, or records it for [`Self::check_rejected`] if it concerns security.
+    fn record_unread(&mut self, setting: unknown::UnreadSetting) {
+        match setting.risk {
+            unknown::Risk::None => self.warnings.push(setting.warning()),
+            _ => self.unread.push(setting),
+        }
     }
 
     /// Reads the JAAS files that Java's server would read.
@@ -262,9 +272,8 @@ impl LocatedValue {
             warnings.push(format!("{} must be {expected}: ignored (default: {default})", self.redacted()));
             return Ok(false);
         }
-        if key.kind == ValueKind::Bool && key.is_system_property() {
-            let subject = if is_security_setting(key.name) { "this SECURITY setting" } else { "the setting" };
-            warnings.push(format!("{} must be {expected}: {subject} is false, as in Java", self.redacted()));
+        if key.kind == ValueKind::Bool && key.is_system_property() && !key.is_security() {
+            warnings.push(format!("{} must be {expected}: the setting is false, as in Java", self.redacted()));
             self.value = "false".to_owned();
             return Ok(true);
         }

@@ -2,6 +2,7 @@
 
 mod jaas_files;
 mod recent_keys;
+mod security;
 mod tolerance;
 
 use super::config::config;
@@ -86,9 +87,7 @@ fn admin_server_that_exposes_the_data_warns() {
         ("", Some("can download or replace all")),
         ("admin.restore.enabled=false", Some("can download all")),
         ("admin.snapshot.enabled=false", Some("can replace all")),
-        ("admin.needClientAuth=true admin.portUnification=true", Some("can download or replace all")),
         ("admin.snapshot.enabled=false admin.restore.enabled=false", None),
-        ("admin.needClientAuth=true admin.forceHttps=true", None),
         ("admin.enableServer=false", None),
         ("enforce.auth.enabled=true enforce.auth.schemes=digest", Some("can download or replace all")),
         ("sessionRequireClientSASLAuth=true authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider", None),
@@ -167,13 +166,14 @@ fn errors_report_problem_and_line() {
 
 #[test]
 fn unsafe_unsupported_keys_are_rejected() {
-    for line in [
-        "ssl.ocsp=true",
-        "ssl.context.supplier.class=org.example.Certificates",
+    for lines in [
+        "ssl.ocsp=true\nsecureClientPort=0",
+        "ssl.context.supplier.class=org.example.Certificates\nsecureClientPort=0",
         "authProvider.1=org.apache.zookeeper.server.auth.KeyAuthenticationProvider",
         "DigestAuthenticationProvider.digestAlg=SM3",
     ] {
-        let error = ConfigDir::new(None).read(&format!("clientPort=0\n{line}\nsecureClientPort=0")).unwrap_err();
+        let error = ConfigDir::new(None).read(&format!("clientPort=0\n{lines}")).unwrap_err();
+        let line = lines.lines().next().unwrap();
         assert!(error.starts_with(&format!("zoo.cfg, line 2: {line} is not supported")), "{error}");
     }
 }
@@ -264,10 +264,6 @@ clientCnxnSocket=org.apache.zookeeper.ClientCnxnSocketNetty\nserverCnxnSocket=a\
     ] {
         assert!(warnings.iter().any(|warning| warning.starts_with(expected)), "{expected}: {warnings:?}");
     }
-    let data = dir.path("data");
-    fs::write(dir.path("zoo.cfg"), format!("clientPort=0\ndataDir={}\nadmin.enableServer=no", data.display()))
-        .expect("write zoo.cfg");
-    assert!(dir.read_file("").unwrap().0.admin_address.is_some(), "only false disables the admin server");
 }
 
 #[test]
@@ -410,7 +406,7 @@ fn parses_observer_keys() {
 
 #[test]
 fn warnings_redact_passwords() {
-    let (_, warnings) = ConfigDir::new(None).read("clientPort=0\nssl.frob.password=secret").unwrap();
+    let (_, warnings) = ConfigDir::new(None).read("clientPort=0\nfrobnicator.password=secret").unwrap();
     assert!(warnings.len() == 1 && !warnings[0].contains("secret"), "{warnings:?}");
 }
 
@@ -463,7 +459,7 @@ fn reads_client_users_from_jaas_conf() {
 fn enforced_auth_requires_available_scheme() {
     let dir = ConfigDir::new(None);
     let read = |lines: &str| dir.read(&format!("clientPort=0\n{lines}")).map(|(config, _)| config.logins.required);
-    assert_eq!(read("enforce.auth.schemes=digest"), Ok(vec![]));
+    assert_eq!(read("enforce.auth.enabled=false\nenforce.auth.schemes=digest"), Ok(vec![]));
     assert_eq!(
         read("enforce.auth.enabled=true\nenforce.auth.schemes=ip, digest"),
         Ok(vec!["ip".to_owned(), "digest".to_owned()])

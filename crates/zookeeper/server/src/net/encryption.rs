@@ -8,7 +8,8 @@ use std::io::{Error, ErrorKind, Result};
 use std::net::SocketAddr;
 use std::time::Duration;
 use tls::{
-    Acceptor, ClientTrust, Connector, EncryptedSocket, HandshakeThread, Settings, Stream, TlsSetupError, VerifiedPeerCertificate,
+    Acceptor, AllowedNames, ClientTrust, Connector, EncryptedSocket, HandshakeThread, KnownPeers, Settings, Stream,
+    TlsSetupError, VerifiedPeerCertificate,
 };
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -31,6 +32,9 @@ pub struct PeerTls {
     acceptor: Acceptor,
     connector: Connector,
     options: PeerTlsOptions,
+    known_peers: KnownPeers,
+    /// `quorate.ssl.quorum.allowedHostnames`.
+    allowed_hosts: Vec<String>,
 }
 
 /// Which connections between servers use TLS, and whether host names are checked.
@@ -40,7 +44,7 @@ pub struct PeerTlsOptions {
     pub outbound_tls: bool,
     /// Accept incoming plaintext connections: with `portUnification`, or without `sslQuorum`.
     pub is_optional: bool,
-    /// Require a certificate to match the host that presents it.
+    /// Require the certificate of a dialed peer to match its host, or that of another server.
     pub verify_hostnames: bool,
 }
 
@@ -66,11 +70,25 @@ impl PeerTls {
         self.options
     }
 
-    /// Loads the certificates.
-    pub fn new(settings: Settings, options: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
+    /// Loads the certificates for incoming and for outgoing connections.
+    pub fn new(incoming: Settings, outgoing: Settings, options: PeerTlsOptions) -> std::result::Result<PeerTls, TlsSetupError> {
+        let allowed_hosts = match &incoming.allowed {
+            AllowedNames::Hosts(hosts) => hosts.clone(),
+            AllowedNames::Any | AllowedNames::CommonNames(_) => Vec::new(),
+        };
+        let known_peers = KnownPeers::default();
+        let with_peers = |settings: Settings| Settings { known_peers: Some(known_peers.clone()), ..settings };
+
         let thread = start_handshake_thread("tls-servers")?;
-        let connector = Connector::new(settings.clone(), Some(thread.clone()))?;
-        Ok(PeerTls { acceptor: Acceptor::new(settings, thread)?, connector, options })
+        let connector = Connector::new(with_peers(outgoing), Some(thread.clone()))?;
+        let acceptor = Acceptor::new(with_peers(incoming), thread)?;
+        Ok(PeerTls { acceptor, connector, options, known_peers, allowed_hosts })
+    }
+
+    /// Updates the hosts whose certificates are accepted at any address.
+    pub(crate) fn set_hosts<'a>(&self, hosts: impl Iterator<Item = &'a str>) {
+        let hosts = hosts.filter(|host| !is_wildcard(host)).map(str::to_owned);
+        self.known_peers.set_hosts(hosts.chain(self.allowed_hosts.iter().cloned()).collect());
     }
 
     pub(crate) fn expiry(&self) -> &tls::ExpiryMonitor {
@@ -162,6 +180,11 @@ impl AdminTls {
 /// Whether a failed handshake looks like a port probe, which connects and sends nothing.
 pub(crate) fn is_port_probe(error: &Error) -> bool {
     matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::TimedOut | ErrorKind::UnexpectedEof)
+}
+
+/// Whether the host of a `server.N` line stands for all local addresses, and so identifies no server.
+pub(crate) fn is_wildcard(host: &str) -> bool {
+    HostPort { host: host.to_owned(), port: 0 }.is_wildcard()
 }
 
 fn start_handshake_thread(name: &str) -> std::result::Result<HandshakeThread, TlsSetupError> {

@@ -152,6 +152,7 @@ impl ElectionTransport {
         let peers =
             others.map(|(id, server)| (id.0 as i64, Peer { endpoints: endpoints(&server), configured: true, ..Peer::default() }));
 
+        config.peer_tls.iter().for_each(|tls| tls.set_hosts(memberships.hosts()));
         config.peer_logins.iter().for_each(|logins| logins.update_memberships(config.me(), memberships));
         identities.borrow_mut().update_memberships(memberships);
 
@@ -179,6 +180,7 @@ impl ElectionTransport {
     pub(crate) fn update_memberships(&self, memberships: &Memberships) {
         *self.configuration.borrow_mut() = memberships.encode();
         self.identities.borrow_mut().update_memberships(memberships);
+        self.tls.iter().for_each(|tls| tls.set_hosts(memberships.hosts()));
         self.logins.iter().for_each(|logins| logins.update_memberships(node(self.me), memberships));
         let mut peers = self.peers.borrow_mut();
         for (id, server) in memberships.servers().filter(|(id, _)| id.0 as i64 != self.me) {

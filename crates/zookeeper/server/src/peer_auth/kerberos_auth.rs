@@ -7,6 +7,7 @@ use crate::net::socket::ClientOrPeerSocket;
 use bytes::BytesMut;
 use consensus::SmallSet;
 use kerberos::{Acceptor, Authenticated, HandshakeStep, Initiator, Principal};
+use std::collections::BTreeSet;
 use std::io::{Error, ErrorKind, Result};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,6 +35,8 @@ pub struct PeerInitiator {
 #[derive(Debug)]
 pub struct PeerAcceptor {
     acceptor: Acceptor,
+    /// The `NAME@REALM` of the principals that may be peers.
+    services: BTreeSet<String>,
     /// The hosts of the known memberships, in lowercase.
     hosts: Mutex<SmallSet<String>>,
     pool: BlockingPool,
@@ -95,9 +98,9 @@ impl PeerInitiator {
 }
 
 impl PeerAcceptor {
-    /// Rejects all peers until the membership is known.
-    pub fn new(acceptor: Acceptor) -> PeerAcceptor {
-        PeerAcceptor { acceptor, hosts: Mutex::default(), pool: BlockingPool::new(THREADS) }
+    /// Accepts `NAME/HOST@REALM` if `services` contains `NAME@REALM`, and a member has that host.
+    pub fn new(acceptor: Acceptor, services: BTreeSet<String>) -> PeerAcceptor {
+        PeerAcceptor { acceptor, services, hosts: Mutex::default(), pool: BlockingPool::new(THREADS) }
     }
 
     /// The service principal for which peers must present tickets.
@@ -120,7 +123,8 @@ impl PeerAcceptor {
                     (handshake, token) = (Some(next), read_packet(socket, unread).await?.token);
                 }
                 HandshakeStep::Authenticated(identity) => {
-                    authorize_peer(&identity, &self.hosts.lock().unwrap_or_else(PoisonError::into_inner)).map_err(denied)?;
+                    authorize_peer(&identity, &self.services, &self.hosts.lock().unwrap_or_else(PoisonError::into_inner))
+                        .map_err(denied)?;
                     return write_packet(socket, SUCCESS, b"").await;
                 }
             }
@@ -137,17 +141,33 @@ fn service_principal(service: &str, host: &str) -> String {
 }
 
 /// Any principal in the realm can obtain a service ticket, so accept only those of a member's host (Java:
-/// `SaslQuorumServerCallbackHandler.handleAuthorizeCallback`).
-fn authorize_peer(identity: &Authenticated, hosts: &SmallSet<String>) -> std::result::Result<(), String> {
+/// `SaslQuorumServerCallbackHandler.handleAuthorizeCallback`). Java also accepts the host's other services, such as `HTTP`.
+fn authorize_peer(
+    identity: &Authenticated,
+    services: &BTreeSet<String>,
+    hosts: &SmallSet<String>,
+) -> std::result::Result<(), String> {
     let Authenticated { principal, requests_other_identity: impersonates } = identity;
     if *impersonates {
         return Err(format!("{principal} requested a different authorization identity"));
     }
-    if Principal::parse(principal).and_then(|principal| principal.host).is_some_and(|host| hosts.contains(&host.to_lowercase())) {
-        return Ok(());
+
+    let has_member_host = |name: &Principal<'_>| name.host.is_some_and(|host| hosts.contains(&host.to_lowercase()));
+    let Some(name) = Principal::parse(principal).filter(has_member_host) else {
+        let hosts = hosts.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        return Err(format!(
+            "principal {principal} is not authorized: expected NAME/HOST@REALM with a host from the server.N lines: {hosts}"
+        ));
+    };
+
+    let service = format!("{}@{}", name.service, name.realm);
+    if !services.contains(&service) {
+        return Err(format!(
+            "principal {principal} is not authorized: its service name or realm differs from this server's; if it is a peer, add \
+             {service} to quorate.quorum.auth.kerberos.allowedServices"
+        ));
     }
-    let hosts = hosts.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-    Err(format!("principal {principal} is not authorized: expected NAME/HOST@REALM with a host from the server.N lines: {hosts}"))
+    Ok(())
 }
 
 fn denied(reason: impl ToString) -> Error {
@@ -168,14 +188,20 @@ mod tests {
     }
 
     #[test]
-    fn only_principals_of_member_hosts_are_authorized() {
+    fn only_the_service_of_a_member_host_is_authorized() {
+        let services = BTreeSet::from(["zk@R".to_owned()]);
         let hosts = SmallSet::from(["one".to_owned()]);
         let is_authorized = |name: &str, impersonates| {
-            authorize_peer(&Authenticated { principal: name.to_owned(), requests_other_identity: impersonates }, &hosts).is_ok()
+            authorize_peer(
+                &Authenticated { principal: name.to_owned(), requests_other_identity: impersonates },
+                &services,
+                &hosts,
+            )
+            .is_ok()
         };
         assert!(is_authorized("zk/One@R", false));
         assert!(!is_authorized("zk/one@R", true));
-        for name in ["zk/two@R", "one@R", "zk@one", "zk/one/more@R", "zk\\/one@R"] {
+        for name in ["zk/two@R", "HTTP/one@R", "zk/one@OTHER", "one@R", "zk@one", "zk/one/more@R", "zk\\/one@R"] {
             assert!(!is_authorized(name, false), "{name}");
         }
     }

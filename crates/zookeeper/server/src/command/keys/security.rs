@@ -4,8 +4,9 @@ use super::super::value::ValueKind;
 use super::{JavaKeyLookup, ZooCfgKey, file_key, key};
 
 const ON_DEMAND: &str = "the system Kerberos library obtains tickets on demand, without kinit";
-const PROVIDER: &str = "only the `digest`, `ensemble`, `ip`, `sasl` and `x509` providers are supported, so ACLs with other schemes would match no \
-     client or be rejected";
+const PROVIDER: &str = "the value must be the full class name of ZooKeeper's digest, ensemble, IP, SASL or X.509 provider, such as \
+     org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+const METRICS_TLS: &str = "the Prometheus endpoint has no TLS, and would serve everyone in plaintext";
 /// Enables the `sasl` scheme in ACLs.
 pub(in crate::command) const SASL_PROVIDER: &str = "org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
 /// Enables the `x509` scheme in ACLs.
@@ -56,6 +57,7 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     key("kerberos.canonicalizeHostNames", ValueKind::Bool, "false")
         .ignored("peer principals use the host names in server.N, so write the canonical names there"),
     key("kerberos.minReLoginTimeMs", ValueKind::Text, "").ignored(ON_DEMAND),
+    key("kerberos.shutdownTimeoutMs", ValueKind::Text, "").ignored(ON_DEMAND),
     key("kinit", ValueKind::Text, "").ignored(ON_DEMAND),
     key("requireKerberosConfig", ValueKind::Bool, "false").ignored("krb5.conf is read only if a JAAS section uses Kerberos"),
     key("security.auth_to_local", ValueKind::Text, "DEFAULT"),
@@ -65,9 +67,13 @@ pub(super) const KEYS: &[ZooCfgKey] = &[
     file_key("quorum.auth.learner.saslLoginContext", ValueKind::Text, "QuorumLearner"),
     file_key("quorum.auth.server.saslLoginContext", ValueKind::Text, "QuorumServer"),
     file_key("quorum.auth.kerberos.servicePrincipal", ValueKind::Text, "zkquorum/localhost"),
+    key("quorate.quorum.auth.kerberos.allowedServices", ValueKind::Text, "")
+        .extension("comma-separated NAME@REALM under which peers may authenticate, besides those of this server's principals"),
     file_key("sslQuorum", ValueKind::Bool, "false"),
     file_key("portUnification", ValueKind::Bool, "false"),
     file_key("sslQuorumReloadCertFiles", ValueKind::Bool, "false"),
     key("client.certReload", ValueKind::Bool, "false"),
     key("fips-mode", ValueKind::Bool, "true"),
+    file_key("metricsProvider.httpsPort", ValueKind::Text, "-1").rejected(METRICS_TLS),
+    file_key("metricsProvider.ssl.*", ValueKind::Text, "").rejected(METRICS_TLS),
 ];

@@ -115,8 +115,7 @@ fn connector(path: &Path) -> Result<Connector, ConfigError> {
 }
 
 fn read_identity(keys: &impl KeyLookup) -> Result<Option<(CertificateAndKeyPaths, StoreFormatAndPassword)>, ConfigError> {
-    let Some((path, format)) = tls_keys::store(keys, "ssl.", "keyStore")? else { return Ok(None) };
-    Ok(Some((tls_keys::identity(keys, "quorate.ssl.key.file", path, &format)?, format)))
+    tls_keys::client_identity(keys, "ssl.", "quorate.ssl.key.file")
 }
 
 async fn srvr(endpoint: &Endpoint, connector: Option<Connector>) -> io::Result<Vec<u8>> {

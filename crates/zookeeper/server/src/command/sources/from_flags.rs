@@ -4,7 +4,6 @@ use super::{
     ConfigError, ConfiguredValues, JavaKeyLookup, LocatedValue, SystemPropertyFlag, SystemPropertyFlags, ZooCfgKey, keys, unknown,
 };
 use std::collections::BTreeMap;
-use zookeeper_config::krb5_conf::KRB5_CONF;
 
 impl ConfiguredValues {
     /// Applies the flags that Java would honor. Warns about other flags that are meant for the server.
@@ -31,13 +30,15 @@ impl ConfiguredValues {
         let mut applied: BTreeMap<String, Vec<&'static str>> = BTreeMap::new();
         for flag in latest.into_values().filter(|flag| !unknown::is_jmx_flag(&flag.name)) {
             let Some((key, name)) = key_for_flag(&flag.name) else {
-                self.warnings.extend(unknown::flag_warning(&flag.name).map(|warning| format!("{}: {warning}", flag.location)));
+                if let Some(setting) = unknown::unknown_flag(&flag) {
+                    self.record_unread(setting);
+                }
                 continue;
             };
 
             let (location, location_name) = (flag.location.clone(), flag.location.to_string());
             if key.lookup == JavaKeyLookup::File {
-                self.warnings.push(format!("{location_name}: -D{} has no effect, as in Java: set {name} in zoo.cfg", flag.name));
+                self.record_unread(unknown::file_key_as_flag(&flag, key, name));
                 continue;
             }
             if key.lookup == JavaKeyLookup::Both && self.in_file.contains(name) {
@@ -59,18 +60,7 @@ impl ConfiguredValues {
         }
 
         self.notes.extend(applied.into_iter().map(|(location, names)| format!("settings from {location}: {}", names.join(", "))));
-        self.discard_unreadable_krb5_conf();
         Ok(self)
-    }
-
-    /// Java ignores this key in zoo.cfg, so it must not prevent startup.
-    fn discard_unreadable_krb5_conf(&mut self) {
-        if self.is_from_file(KRB5_CONF)
-            && std::fs::File::open(self.text(KRB5_CONF)).is_err()
-            && let Some(warning) = self.discard(KRB5_CONF, "the file is not readable")
-        {
-            self.warnings.push(warning);
-        }
     }
 
     /// A standalone server honors `jute.maxbuffer` in zoo.cfg, so it may reject requests that Java accepts.
@@ -105,7 +95,7 @@ impl ConfiguredValues {
 }
 
 /// The key that a flag sets in Java, and its name in the file.
-fn key_for_flag(flag: &str) -> Option<(&'static ZooCfgKey, &str)> {
+pub(super) fn key_for_flag(flag: &str) -> Option<(&'static ZooCfgKey, &str)> {
     let is_flag_only = |key: &&ZooCfgKey| matches!(key.lookup, JavaKeyLookup::Flags | JavaKeyLookup::EnsembleWideFlags);
     match flag.strip_prefix("zookeeper.") {
         Some(name) => keys::find(name).filter(|key| !is_flag_only(key)).map(|key| (key, name)),

@@ -1,38 +1,89 @@
-//! Warnings about keys and JVM options that the key table does not list.
+//! Keys and JVM options that have no effect, because the key table does not list them or Java reads them elsewhere.
 
-use super::super::keys::{self, JavaKeyLookup, PROMETHEUS_PROVIDER};
-use super::SystemPropertyFlags;
+use super::super::keys::{self, JavaKeyLookup, PROMETHEUS_PROVIDER, ZooCfgKey};
+use super::{KeySource, LocatedValue, SystemPropertyFlag, SystemPropertyFlags};
 use cli::nearest::{nearest, no_effect_message};
 
 /// Keys that guides recommend, but that Java never reads: the name, the intended key, and the actual behavior.
-const GUIDE_KEYS: [(&str, Option<&str>, &str); 3] = [
+const GUIDE_KEYS: [(&str, Option<&str>, &str); 4] = [
     (
         "requireClientAuthScheme",
         Some("sessionRequireClientSASLAuth=true"),
         "it requires nothing, and does not reject anonymous clients",
     ),
     ("jaasLoginRenew", None, "Kerberos tickets are renewed automatically"),
+    ("ssl.client.enable", None, "only Kafka's clients read it"),
     ("myid", None, "the id comes from the file myid in dataDir"),
 ];
 const JMX_PREFIXES: [&str; 3] = ["com.sun.management.", "java.rmi.server.", "zookeeper.jmx."];
 const JDK_TLS_PREFIXES: [&str; 3] = ["jdk.tls.", "javax.net.ssl.", "com.sun.net.ssl."];
 /// Variables of logback.xml and log4j.properties, which most start scripts set.
 const LOGGING_PREFIXES: [&str; 5] = ["log.", "root.logger", "console.", "tracelog.", "auditlog."];
+/// An unknown name with one of these prefixes, in any case, is meant to restrict access.
+const SECURITY_PREFIXES: [&str; 17] = [
+    "ssl",
+    "tls",
+    "sasl",
+    "secur",
+    "auth",
+    "x509",
+    "kerberos.",
+    "digestauth",
+    "enforce.auth",
+    "sessionrequire",
+    "quorum.auth",
+    "quorum.ssl",
+    "admin.ssl",
+    "admin.auth",
+    "client.ssl",
+    "quorate.ssl",
+    "quorate.quorum.auth",
+];
 
-/// The warning for an unknown key. It omits the value, which may be a password.
-pub(super) fn key_warning(key: &str) -> String {
-    let name = key.trim_start_matches("-D").trim_start_matches("zookeeper.");
-    format!("unknown key {}{} {}", key.escape_debug(), explanation(name), no_effect_message(name, suggest(name)))
+/// A key or flag that has no effect.
+#[derive(Clone, Debug)]
+pub(super) struct UnreadSetting {
+    pub(super) location: KeySource,
+    pub(super) value: String,
+    /// Omits the value, which may be a password.
+    pub(super) message: String,
+    pub(super) risk: Risk,
 }
 
-/// The warning for a flag that sets no key, or `None` if the flag is meant for the JVM or a library.
-pub(super) fn flag_warning(flag: &str) -> Option<String> {
-    if has_prefix(flag, &JDK_TLS_PREFIXES) {
-        return Some(format!("-D{flag} {}; use the ssl.* keys", no_effect_message(flag, None)));
+/// The protection that may be missing because a setting has no effect.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Risk {
+    None,
+    /// That of this security key, unless the key has the same value.
+    Key(&'static ZooCfgKey),
+    /// A restriction of TLS in the JDK.
+    JdkTls,
+    /// The name has a security prefix, but resembles no key.
+    Unknown,
+}
+
+impl UnreadSetting {
+    pub(super) fn warning(&self) -> String {
+        format!("{}: {}", self.location, self.message)
+    }
+}
+
+pub(super) fn unknown_key(LocatedValue { key, value, location }: LocatedValue) -> UnreadSetting {
+    let name = key.trim_start_matches("-D").trim_start_matches("zookeeper.");
+    let message = format!("unknown key {}{} {}", key.escape_debug(), explanation(name), no_effect_message(name, suggest(name)));
+    UnreadSetting { location, value, message, risk: risk(name) }
+}
+
+/// For a flag that sets no key. Returns `None` if the flag is meant for the JVM or a library.
+pub(super) fn unknown_flag(flag: &SystemPropertyFlag) -> Option<UnreadSetting> {
+    let full_name = flag.name.as_str();
+    if has_prefix(full_name, &JDK_TLS_PREFIXES) {
+        let message = format!("-D{full_name} {}; use the ssl.* keys", no_effect_message(full_name, None));
+        return Some(unread_flag(flag, message, if restricts_tls(flag) { Risk::JdkTls } else { Risk::None }));
     }
 
-    let name = flag.trim_start_matches("zookeeper.");
-    let is_for_server = name != flag
+    let name = full_name.trim_start_matches("zookeeper.");
+    let is_for_server = name != full_name
         || keys::find(name).is_some()
         || GUIDE_KEYS.iter().any(|(key, ..)| *key == name)
         || name.starts_with("quorum.");
@@ -45,12 +96,40 @@ pub(super) fn flag_warning(flag: &str) -> Option<String> {
         Some(JavaKeyLookup::Flags | JavaKeyLookup::EnsembleWideFlags) => format!("-D{known}"),
         _ => format!("-Dzookeeper.{known}"),
     });
-    Some(format!(
-        "unknown flag -D{}{} {}",
-        flag.escape_debug(),
-        explanation(name),
-        no_effect_message(name, suggestion.as_deref())
-    ))
+    let effect = no_effect_message(name, suggestion.as_deref());
+    Some(unread_flag(flag, format!("unknown flag -D{}{} {effect}", full_name.escape_debug(), explanation(name)), risk(name)))
+}
+
+/// For a flag whose key Java reads only from zoo.cfg, as `name`.
+pub(super) fn file_key_as_flag(flag: &SystemPropertyFlag, key: &'static ZooCfgKey, name: &str) -> UnreadSetting {
+    let message = format!("-D{} has no effect, as in Java: set {name} in zoo.cfg", flag.name);
+    unread_flag(flag, message, if key.is_security() { Risk::Key(key) } else { Risk::None })
+}
+
+fn unread_flag(flag: &SystemPropertyFlag, message: String, risk: Risk) -> UnreadSetting {
+    UnreadSetting { location: flag.location.clone(), value: flag.value.clone(), message, risk }
+}
+
+fn risk(name: &str) -> Risk {
+    // Images and templates write these keys, and their warnings state the actual behavior.
+    if GUIDE_KEYS.iter().any(|(key, ..)| *key == name) {
+        return Risk::None;
+    }
+    match suggest(name).and_then(keys::find) {
+        Some(key) if key.is_security() => Risk::Key(key),
+        _ if keys::find(name).is_none() && has_prefix(&name.to_lowercase(), &SECURITY_PREFIXES) => Risk::Unknown,
+        _ => Risk::None,
+    }
+}
+
+/// Whether Java would reject a connection with this flag that Quorate accepts. TLS 1.2 is Quorate's minimum.
+fn restricts_tls(flag: &SystemPropertyFlag) -> bool {
+    match flag.name.rsplit('.').next().unwrap_or_default() {
+        "protocols" => !flag.value.contains("TLSv1.2"),
+        "cipherSuites" | "SignatureSchemes" | "namedGroups" => !flag.value.is_empty(),
+        "checkRevocation" => flag.value.eq_ignore_ascii_case("true"),
+        _ => false,
+    }
 }
 
 pub(super) fn is_jmx_flag(flag: &str) -> bool {

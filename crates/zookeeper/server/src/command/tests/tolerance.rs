@@ -1,4 +1,5 @@
-//! A configuration on which Java starts is accepted, with a warning for each part that has no effect.
+//! A configuration on which Java starts is accepted, with a warning for each part that has no effect, unless
+//! that part is a security setting.
 
 use super::super::jaas::PROPERTY;
 use super::{Config, ConfigDir, NodeId, THREE_SERVERS};
@@ -17,11 +18,10 @@ fn unknown_settings_warn_and_require_no_authentication() {
         ("tikTime=1", "", "line 2: unknown key tikTime has no effect; did you mean tickTime?"),
         ("purgeInterval=1", "", "did you mean autopurge.purgeInterval?"),
         ("requireClientAuthScheme=sasl", "", "requires nothing"),
-        ("zookeeper.sessionRequireClientSASLAuth=true", "", "SECURITY setting; did you mean sessionRequireClientSASLAuth?"),
-        ("ssl.keystore.location=a", "", "SECURITY setting; did you mean ssl.keyStore.location?"),
-        ("quorum.auth.server.loginContext=a", "", "did you mean quorum.auth.server.saslLoginContext?"),
+        ("quorum.auth.server.loginContext=QuorumServer", "", "did you mean quorum.auth.server.saslLoginContext?"),
+        ("zookeeper.allowSaslFailedClients=false", "", "did you mean allowSaslFailedClients?"),
+        ("sslQuorum=true", "-Dzookeeper.sslQuorum=true", "set sslQuorum in zoo.cfg"),
         ("", "-DrequireClientAuthScheme=sasl", "requires nothing"),
-        ("", "-Dquorum.auth.enableSasl=true", "did you mean quorum.auth.enableSasl in zoo.cfg?"),
         ("", "-Dzookeeper.jute.maxbuffer=9", "did you mean -Djute.maxbuffer?"),
         ("", "-Djdk.tls.server.protocols=TLSv1.3", "SECURITY"),
         ("", "-javaagent:trace.jar=token", "-javaagent:trace.jar has no effect"),
@@ -49,16 +49,9 @@ fn inactive_settings_only_warn() {
         "oraclePath=/oracle",
         "emulate353TTLNodes=true",
         "quorum.auth.enableSasl=true",
-        "secureClientPort=2281",
-        "client.portUnification=true",
-        "portUnification=true",
-        "java.security.auth.login.config=/absent",
-        "authProvider.1=sasl",
-        "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider # comment",
-        "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticatonProvider",
+        "metricsProvider.httpsPort=7443",
     ] {
-        let config = warns(line, "", "has no effect");
-        assert!(config.secure_client_address.is_none() && !config.sasl_in_acls, "{line}");
+        warns(line, "", "has no effect");
     }
 }
 
@@ -67,14 +60,6 @@ fn ttl_emulation_reaches_the_tree_only_with_extended_types() {
     let is_emulated = |lines| crate::assemble::tree_settings(&ConfigDir::new(None).read(lines).unwrap().0).emulate_353_ttl;
     assert!(is_emulated("extendedTypesEnabled=true\nemulate353TTLNodes=true"));
     assert!(!is_emulated("extendedTypesEnabled=true") && !is_emulated("emulate353TTLNodes=true"));
-}
-
-#[test]
-fn incomplete_client_tls_keeps_the_x509_scheme() {
-    for line in ["secureClientPort=2281", "client.portUnification=true"] {
-        assert!(warns(line, "", "has no effect").x509_in_acls, "{line}");
-    }
-    assert!(!warns("portUnification=true", "", "has no effect").x509_in_acls);
 }
 
 #[test]
