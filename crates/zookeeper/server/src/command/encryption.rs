@@ -48,7 +48,12 @@ pub(super) fn client_tls(values: &ConfiguredValues, warnings: &mut Vec<String>) 
     let Some(enabling_key) =
         enabling_key.into_iter().find(|key| values.is_true(key) || *key == enabling_key[0] && values.is_set(key))
     else {
-        return reject_required_certificates(values, CLIENTS, "requires secureClientPort").map(|()| None);
+        match reject_required_certificates(values, CLIENTS, "requires secureClientPort") {
+            // A reconfig can add or remove the secure port, and the server must start before and after it.
+            Err(error) if values.is_true("reconfigEnabled") => warnings.push(error.to_string()),
+            result => result?,
+        }
+        return Ok(None);
     };
 
     let mut settings = settings(values, CLIENTS, enabling_key, warnings)?;

@@ -84,6 +84,12 @@ fn complete_or_disabled_security_settings_start_without_a_warning() {
 }
 
 #[test]
+fn client_certificates_may_be_required_before_a_reconfig_adds_the_secure_port() {
+    let (_, warnings) = load("127.0.0.1", "reconfigEnabled=true ssl.clientAuth=need").unwrap();
+    assert!(warnings.iter().any(|warning| warning.contains("no certificate is checked")), "{warnings:?}");
+}
+
+#[test]
 fn quorum_certificate_for_another_host_warns() {
     let (_, warnings) = load("other.test", QUORUM_TLS).unwrap();
     assert!(warnings.len() == 1 && warnings[0].contains("valid for other.test, but this server's line has 127.0.0.1"));
