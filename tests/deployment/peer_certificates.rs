@@ -174,19 +174,21 @@ fn zookeeper_verifies_clients_with_the_server_trust_store() {
     let application = key_store(&clients, "application", "application", CLIENT);
     let trust_store = format!("ssl.server.trustStore.location={}", clients.path("ca.crt").display());
     let settings = [&tls, &trust_store, "ssl.server.trustStore.type=PEM"];
-    let _ensemble = Ensemble::start_with(&[zookeeper::Kind::Quorate], &Setup { settings: &settings, ..Setup::default() });
+    let ensemble = Ensemble::start_with(&[zookeeper::Kind::Quorate], &Setup { settings: &settings, ..Setup::default() });
 
-    let whoami = |more_flags: &str| {
-        let [trusted, own] = ["ca.pem", "server.pem"].map(|name| servers.path(name).display().to_string());
-        let stores = format!("-Dzookeeper.ssl.trustStore.location={trusted} -Dzookeeper.ssl.keyStore.location={own}");
+    let whoami = |more_lines: &str| {
+        let stores = "zookeeper.ssl.trustStore.location=ca.pem\nzookeeper.ssl.keyStore.location=server.pem";
+        fs::write(servers.path("client.cfg"), format!("zookeeper.client.secure=true\n{stores}\n{more_lines}")).unwrap();
         let mut command = Command::new(quorate_binary());
-        command.env("CLIENT_JVMFLAGS", format!("-Dzookeeper.client.secure=true {stores} {more_flags}"));
-        command.args(["zk", "whoami", "--servers", &format!("127.0.0.1:{port}")]).output().unwrap()
+        command.args(["zk", "whoami", "--client-configuration", "client.cfg", "--servers", &format!("127.0.0.1:{port}")]);
+        command.current_dir(servers.path("")).output().unwrap()
     };
-    let output = whoami(&format!("-Dzookeeper.ssl.client.keyStore.location={}", application.display()));
+    let output = whoami(&format!("zookeeper.ssl.client.keyStore.location={}", application.display()));
     assert!(String::from_utf8_lossy(&output.stdout).contains("CN=application"), "{output:?}");
+
     let output = whoami("");
     assert!(!output.status.success(), "{output:?}");
+    wait("the rejection", || ensemble.servers[0].log().contains("not signed by a trusted CA"));
 }
 
 /// Issues a certificate, and returns the PEM file that also has its key.
