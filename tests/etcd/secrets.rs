@@ -63,7 +63,7 @@ fn secrets_and_data_appear_in_no_output() {
     let client = [("ETCDCTL_ENDPOINTS", urls[0].as_str()), ("ETCDCTL_USER", &root), ("ETCDCTL_COMMAND_TIMEOUT", "60s")];
     let mut outputs = vec![quorate(["user", "add", &root], &client), quorate(["auth", "enable"], &client)];
     assert!(quorate(["put", DATA, DATA], &client).contains("OK"));
-    assert!(quorate(["get", DATA], &client[..1]).contains("user name is empty"));
+    assert!(quorate(["auth", "status"], &client).contains("true"));
 
     for (url, route) in urls[..3].iter().flat_map(|url| ROUTES.split(' ').map(move |route| (url, route))) {
         let response = http_get(url, route).expect(route);

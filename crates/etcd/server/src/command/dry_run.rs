@@ -226,7 +226,7 @@ mod tests {
         std::fs::create_dir_all(root.path().join("m3/version-2")).expect("create directory");
         let rejection = check(&root.path().join("m3"), &[]).err().expect("foreign data is rejected");
         assert!(rejection.reason.contains("ZooKeeper data"), "{}", rejection.reason);
-        let rejection = check(&root.path().join("m1"), &["--cert-file=/absent.pem", "--key-file=/absent.key"]).err();
+        let rejection = check(&root.path().join("m1"), &["--peer-cert-file=/absent.pem", "--peer-key-file=/absent.key"]).err();
         assert!(rejection.is_some_and(|rejection| rejection.reason.contains("/absent.")));
     }
 }
