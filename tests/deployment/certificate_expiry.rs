@@ -32,11 +32,12 @@ fn etcd_member_reports_expiry() {
     let pki = Pki::new("authority", ECDSA);
     for (days, warning) in CASES {
         let pem = issue(&pki, days);
-        let flags = ["cert", "key"].map(|kind| format!("--{kind}-file={pem}"));
-        let cluster = Cluster::start_with(&[Kind::Quorate], &[&flags[0], &flags[1]], &[]);
+        let [certificate, key] = ["cert", "key"].map(|kind| format!("--{kind}-file={pem}"));
+        let secure_port = format!("--listen-metrics-urls=https://127.0.0.1:{}", free_ports(1)[0]);
+        let cluster = Cluster::start_with(&[Kind::Quorate], &[&certificate, &key, &secure_port], &[]);
         let (member, text) = (&cluster.members[0], warning.unwrap_or("own.pem expire"));
         assert_eq!(
-            [member.log_contains(&[text]), check(&["--", &flags[0], &flags[1]]).contains(text)],
+            [member.log_contains(&[text]), check(&["--", &certificate, &key, &secure_port]).contains(text)],
             [warning.is_some(); 2],
             "{days} days"
         );
