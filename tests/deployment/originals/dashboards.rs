@@ -24,6 +24,8 @@ fn every_query_of_the_etcd_dashboard_returns_data() {
     let Some(program) = prometheus::program() else { return };
     let (pki, pem) = certificate();
     let mut flags = ["cert", "key", "peer-cert", "peer-key"].map(|name| format!("--{name}-file={pem}")).to_vec();
+    // A client certificate needs a port that uses it.
+    flags.push("--listen-metrics-urls=https://127.0.0.1:0".to_owned());
     flags.extend([format!("--backup-url={}", pki.path("archive").display()), "--quota-backend-bytes=1000000000".to_owned()]);
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &flags.iter().map(String::as_str).collect::<Vec<_>>(), &[]);
     let targets: Vec<String> = cluster.endpoints().iter().map(|url| url.replace("http://", "")).collect();
