@@ -10,7 +10,7 @@ use bytes::Bytes;
 #[derive(Debug)]
 pub struct AccessRules {
     store: AuthStore,
-    /// The auth revision at which this member first saw a password. Lacks the passwords that it started with.
+    /// The earliest auth revision at which each password can have been set. Lacks the passwords that it started with.
     password_revisions: BTreeMap<Bytes, u64>,
 }
 
@@ -24,7 +24,7 @@ impl AccessRules {
     pub fn updated(&self, store: &AuthStore) -> AccessRules {
         let password_revision = |(name, user): (&Bytes, &User)| {
             let is_same = self.store.users.get(name).is_some_and(|previous| previous.password == user.password);
-            let revision = if is_same { *self.password_revisions.get(name)? } else { store.revision };
+            let revision = if is_same { *self.password_revisions.get(name)? } else { self.store.revision + 1 };
             Some((name.clone(), revision))
         };
         AccessRules { store: store.clone(), password_revisions: store.users.iter().filter_map(password_revision).collect() }
@@ -65,6 +65,7 @@ mod tests {
         let revoked =
             |revision| ["same", "changed", "deleted", "recreated"].map(|user| rules.is_login_revoked(&user.into(), revision));
         assert_eq!(revoked(4), [false, true, true, true]);
+        assert!(!rules.is_login_revoked(&"changed".into(), 6), "the login may have followed the change in a replayed batch");
         assert_eq!(revoked(8), [false, false, true, true]);
         assert_eq!(revoked(9), [false; 4]);
     }
