@@ -77,7 +77,12 @@ impl YamlConfigReader<'_> {
     fn mapping(&mut self, section: &str, entries: &Mapping<'_>) -> Result<(), ConfigError> {
         for (key, node) in &merge(entries) {
             let key = scalar(key).unwrap_or_default();
-            self.entry(&format!("{section}{key}"), node)?;
+            let name = format!("{section}{key}");
+            if is_implied_by_ca_file(&name, node, entries) {
+                self.warnings.push(format!("unknown key {name:?} has no effect, and trusted-ca-file already implies it"));
+            } else {
+                self.entry(&name, node)?;
+            }
             self.keys.insert(key);
         }
         Ok(())
@@ -165,6 +170,17 @@ impl YamlConfigReader<'_> {
 
         self.values.insert(flag.name, (value.map_err(invalid_value)?, Source::File));
         Ok(())
+    }
+}
+
+/// Whether an unknown key that installation guides write requests only what `trusted-ca-file` in the same section does.
+fn is_implied_by_ca_file(key: &str, node: &Yaml<'_>, section: &Mapping<'_>) -> bool {
+    let ca_file = section.iter().find(|(key, _)| key.as_str() == Some("trusted-ca-file")).and_then(|(_, node)| scalar(node));
+    match key {
+        _ if ca_file.as_ref().is_none_or(String::is_empty) => false,
+        "peer-transport-security.peer-client-cert-auth" => true,
+        "peer-transport-security.ca-file" | "client-transport-security.ca-file" => scalar(node) == ca_file,
+        _ => false,
     }
 }
 

@@ -197,6 +197,8 @@ fn ineffective_parts_of_a_file_only_warn() {
         ("debug: false", "unknown key \"debug\""),
         ("peer-transport-security: {ca-file: }", "did you mean peer-transport-security.trusted-ca-file?"),
         ("client-transport-security: {skip-client-san-verification: true}", "has no effect"),
+        ("peer-transport-security: {peer-client-cert-auth: true, trusted-ca-file: a}", "trusted-ca-file already implies it"),
+        ("client-transport-security: {ca-file: a, trusted-ca-file: a}", "trusted-ca-file already implies it"),
         ("proxy-dial-timeout: soon", "the key has no effect"),
         ("---\nname: m2", "after the first YAML document"),
     ] {
@@ -211,6 +213,8 @@ fn security_settings_that_a_file_would_drop_are_errors() {
     for (text, expected) in [
         ("cert-file: a.pem", "SECURITY setting; did you mean client-transport-security.cert-file?"),
         ("peer-transport-security: {ca-file: a}", "SECURITY setting; did you mean peer-transport-security.trusted-ca-file?"),
+        ("peer-transport-security: {ca-file: a, trusted-ca-file: b}", "SECURITY setting"),
+        ("peer-transport-security: {peer-client-cert-auth: true}", "SECURITY setting"),
         ("peer-transport-securty: {auto-tls: true}", "SECURITY setting; did you mean peer-transport-security?"),
         ("name: m1\n---\nclient-transport-security:\n  auto-tls: true", "follows the first YAML document"),
     ] {

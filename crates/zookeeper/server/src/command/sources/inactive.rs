@@ -33,7 +33,7 @@ impl ConfiguredValues {
             Risk::Key(key) if key.name == "authProvider.*" => self.has_provider(&setting.value),
             Risk::Key(key) => key.kind.is_same(&setting.value, self.text(key.name)),
             Risk::JdkTls => !self.has_client_tls() && !self.uses_quorum_stores(ensemble),
-            Risk::Unknown => false,
+            Risk::Unknown => setting.value.eq_ignore_ascii_case("false"),
         }
     }
 

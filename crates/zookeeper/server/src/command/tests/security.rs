@@ -29,6 +29,13 @@ fn load(host: &str, settings: &str) -> Result<(Config, Vec<String>), String> {
 }
 
 #[test]
+fn unknown_security_key_that_is_off_only_warns() {
+    let (_, warnings) = load("127.0.0.1", "ssl.enabled=false").expect("the key requests no protection");
+    assert!(warnings.iter().any(|warning| warning.contains("ssl.enabled")), "{warnings:?}");
+    load("127.0.0.1", "ssl.enabled=true").expect_err("the key requests TLS");
+}
+
+#[test]
 fn security_settings_without_effect_prevent_startup() {
     for (settings, expected) in [
         // Names that nothing reads.
