@@ -78,7 +78,8 @@ impl OwnPorts {
         if let (Some(address), None) = (&listed.client, &local.client) {
             warn!(
                 "not opening the plaintext client port {address} of the membership, because this server accepts only TLS: remove \
-                 the address with a reconfig, or set clientPort in zoo.cfg and restart to admit plaintext clients"
+                 the address with a reconfig, or, to admit plaintext clients, set clientPort in zoo.cfg, restart, and repeat \
+                 the reconfig"
             );
         }
 
