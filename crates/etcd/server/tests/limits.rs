@@ -170,7 +170,9 @@ async fn a_watcher_waits_for_stream_memory() {
     };
     let cancel = |watch_id| RequestUnion::CancelRequest(WatchCancelRequest { watch_id });
     let create = |watch_id, bytes: usize| {
-        RequestUnion::CreateRequest(WatchCreateRequest { watch_id, key: vec![7; bytes - 512].into(), ..Default::default() })
+        // The stream and the dispatcher each keep the key.
+        let key = vec![7; (bytes - 512) / 2].into();
+        RequestUnion::CreateRequest(WatchCreateRequest { watch_id, key, ..Default::default() })
     };
     for id in 1..15 {
         send(create(id, 1 << 20));
