@@ -74,13 +74,14 @@ impl TreeClient {
         Err((Invariant::WatchesAreReliable, format!("received {received:x?} up to 0x{zxid:x}, expected {expected:x?}")))
     }
 
-    /// Consumes the child watches whose nodes have changed after `zxid`. Persistent watches get no missed events.
+    /// Consumes the child watches whose nodes have changed after `zxid`, and are readable. Persistent watches get no missed events.
     fn missed_events(&mut self, model: &TreeModel, zxid: i64) -> Vec<WatchEvent> {
+        let ids = &self.connection.ids;
         let mut missed = Vec::new();
         self.watches.retain(|(kind, path)| {
             match (kind, model.nodes.get(path)) {
                 (WatchKind::Children, None) => missed.push((-1, WatchEventKind::Deleted, path.clone())),
-                (WatchKind::Children, Some(node)) if node.stat.pzxid > zxid => {
+                (WatchKind::Children, Some(node)) if node.stat.pzxid > zxid && permits(&node.acl, Permissions::READ, ids) => {
                     missed.push((-1, WatchEventKind::ChildrenChanged, path.clone()))
                 }
                 _ => return true,

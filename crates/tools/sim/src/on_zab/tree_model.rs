@@ -16,7 +16,7 @@ pub(super) struct TreeModel {
 #[derive(Clone, Debug)]
 pub(super) struct ModelNode {
     data: Option<Bytes>,
-    acl: Vec<Acl>,
+    pub(super) acl: Vec<Acl>,
     pub(super) mode: CreateMode,
     pub(super) stat: Stat,
 }
