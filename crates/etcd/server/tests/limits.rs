@@ -189,7 +189,7 @@ async fn a_watcher_waits_for_stream_memory() {
         assert_eq!(next().await, (128, false, true));
     }
     // Only the cancellation of another watcher overtakes the one that waits.
-    for request in [create(128, 1100 << 10), cancel(1), cancel(128)] {
+    for request in [create(128, 1500 << 10), cancel(1), cancel(128)] {
         send(request);
     }
     for expected in [(1, false, true), (128, true, false), (128, false, true)] {
