@@ -115,3 +115,22 @@ impl Session {
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_of_an_earlier_process_is_not_current() {
+        let links = Links::default();
+        let peer = NodeId(2);
+        let address = "127.0.0.1:7002".parse().unwrap();
+        links.set_address(peer, 10, address);
+        links.open(peer, 10, Arc::default());
+        assert_eq!(links.current_address(peer), Some(address));
+
+        // The peer has restarted, perhaps elsewhere, and has dialed this member.
+        links.open(peer, 11, Arc::default());
+        assert_eq!(links.current_address(peer), None);
+    }
+}
