@@ -2,7 +2,7 @@
 
 use super::{AuthStore, User};
 use crate::leases::Leases;
-use crate::{KeyspaceError, Query};
+use crate::{KeyspaceError, PasswordHash, Query};
 use alloc::collections::BTreeMap;
 use bytes::Bytes;
 
@@ -39,6 +39,11 @@ impl AccessRules {
         }
     }
 
+    /// The hash of a user's current password.
+    pub fn password(&self, user: &[u8]) -> Option<&PasswordHash> {
+        self.store.users.get(user).map(|user| &user.password)
+    }
+
     /// Checks that the user may run the query now. The keys of leases are not checked.
     pub fn authorize(&self, user: &Bytes, query: &Query) -> Result<(), KeyspaceError> {
         self.store.authorize_query(&Leases::default(), user, None, query)
@@ -48,7 +53,6 @@ impl AccessRules {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::PasswordHash;
 
     fn store(revision: u64, users: &[(&'static str, &'static str)]) -> AuthStore {
         let user = |password: &'static str| User { password: PasswordHash(password.into()), ..User::default() };

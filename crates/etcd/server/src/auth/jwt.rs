@@ -38,6 +38,8 @@ pub struct JwtKeys {
 #[derive(Serialize)]
 struct ClaimsToSign<'a> {
     exp: u64,
+    /// Quorate's extension, which Go etcd ignores.
+    password_id: &'a str,
     revision: u64,
     username: &'a str,
 }
@@ -55,10 +57,10 @@ impl JwtKeys {
     }
 
     /// Issues a token for an authenticated user. The error text is etcd's.
-    pub(super) fn token(&self, user: &str, revision: u64) -> Result<String, &'static str> {
+    pub(super) fn token(&self, user: &str, revision: u64, password_id: &str) -> Result<String, &'static str> {
         let exp = (now() + self.ttl.as_secs_f64()) as u64;
         let header = Header { alg: self.method.clone(), typ: "JWT".to_owned() };
-        let mut token = format!("{}.{}", encode(&header), encode(&ClaimsToSign { exp, revision, username: user }));
+        let mut token = format!("{}.{}", encode(&header), encode(&ClaimsToSign { exp, password_id, revision, username: user }));
         let signature = self.keys.sign(token.as_bytes())?;
         token.push('.');
         URL_SAFE_NO_PAD.encode_string(signature, &mut token);
@@ -67,6 +69,15 @@ impl JwtKeys {
 
     /// Returns the user and auth revision of a valid token.
     pub(super) fn user_of(&self, token: &str) -> Option<(Bytes, u64)> {
+        self.valid_claims(token).map(|claims| (claims.username.into(), claims.revision as u64))
+    }
+
+    /// Identifies the password for which a valid token was issued. Go's tokens do not have that claim.
+    pub(super) fn password_id_of(&self, token: &str) -> Option<String> {
+        self.valid_claims(token)?.password_id
+    }
+
+    fn valid_claims(&self, token: &str) -> Option<ParsedClaims> {
         let now = now();
         let cached = self.verified.lock().expect("lock is not poisoned").get(token).cloned();
         let claims = match cached {
@@ -81,7 +92,7 @@ impl JwtKeys {
                 claims
             }
         };
-        claims.is_valid_at(now).then(|| (claims.username.into(), claims.revision as u64))
+        claims.is_valid_at(now).then_some(claims)
     }
 
     fn verify(&self, token: &str) -> Option<ParsedClaims> {

@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
-use tls::crypto::random_bytes;
+use tls::crypto::{Hash, random_bytes};
 use tokio::sync::watch;
 
 const PREFIX_LEN: usize = 16;
@@ -143,12 +143,14 @@ impl Authenticator {
     /// Resolves a token to its user, and extends the lifetime of a simple token.
     pub(crate) fn lookup(&self, token: &str) -> TokenLookup {
         if let TokenKind::Jwt(keys) = &self.kind {
-            return match keys.user_of(token) {
-                Some((name, revision)) if !self.is_login_revoked(&name, revision) => {
-                    TokenLookup::User { name, revision: Some(revision) }
-                }
-                _ => TokenLookup::Invalid,
-            };
+            let Some((name, revision)) = keys.user_of(token) else { return TokenLookup::Invalid };
+            // A member does not know when the passwords that it started with were set, so the token names its password.
+            let has_old_password = revision < self.revision()
+                && keys.password_id_of(token).is_some_and(|issued_for| issued_for != self.password_id(&name));
+            if has_old_password || self.is_login_revoked(&name, revision) {
+                return TokenLookup::Invalid;
+            }
+            return TokenLookup::User { name, revision: Some(revision) };
         }
         let Some((prefix, index)) = token.split_once('.') else { return TokenLookup::Invalid };
         let Ok(issued_index) = index.parse() else { return TokenLookup::Invalid };
@@ -189,6 +191,13 @@ impl Authenticator {
         revision < self.revision() && self.rules.borrow().is_login_revoked(user, revision)
     }
 
+    /// Identifies a user's current password. It gives no way to test a guess, which would need the salt in the password's hash.
+    fn password_id(&self, user: &[u8]) -> String {
+        let rules = self.rules.borrow().clone();
+        let digest = rules.password(user).and_then(|hash| Hash::Sha256.hmac(user, &hash.0).ok()).unwrap_or_default();
+        digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect()
+    }
+
     /// Generates the random prefix of a simple token. Empty for JWTs, which members do not store.
     pub(crate) fn generate_prefix(&self) -> Bytes {
         if matches!(self.kind, TokenKind::Jwt(_)) {
@@ -214,7 +223,7 @@ impl Authenticator {
     ) -> Result<String, &'static str> {
         match &self.kind {
             TokenKind::Simple => Ok(format!("{}.{issued_index}", String::from_utf8_lossy(prefix))),
-            TokenKind::Jwt(keys) => keys.token(user, revision),
+            TokenKind::Jwt(keys) => keys.token(user, revision, &self.password_id(user.as_bytes())),
         }
     }
 
@@ -290,6 +299,20 @@ mod tests {
 
         authenticator.apply(&store(3, "new"), Vec::new());
         assert_eq!(authenticator.lookup_retained(&token, &retained), TokenLookup::Invalid);
+    }
+
+    #[test]
+    fn restarted_member_rejects_a_jwt_of_an_earlier_password() {
+        let start = |revision, password: &'static str| {
+            let alice = keyspace::User { password: keyspace::PasswordHash(password.into()), ..Default::default() };
+            let store = AuthStore { revision, users: [("alice".into(), alice)].into_iter().collect(), ..AuthStore::default() };
+            let keys = crate::auth::JwtKeys::new("HS256", None, Some(b"secret"), Duration::from_secs(600)).unwrap();
+            Authenticator::new(TokenKind::Jwt(keys.into()), Duration::ZERO, &store)
+        };
+        let token = start(1, "old").issue_token(&Bytes::new(), "alice", 1, 7).unwrap();
+
+        assert_eq!(start(2, "old").lookup(&token), TokenLookup::User { name: "alice".into(), revision: Some(1) });
+        assert_eq!(start(2, "new").lookup(&token), TokenLookup::Invalid);
     }
 
     #[test]

@@ -19,12 +19,12 @@ fn public_key_verifies_but_cannot_sign() {
         [("ES256", EC, include_bytes!("keys/ec.pub")), ("EdDSA", ED, include_bytes!("keys/ed.pub"))];
     for (method, private, public) in ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"].map(rsa).into_iter().chain(others) {
         let signer = keys(method, Some(public), Some(private)).unwrap();
-        let token = signer.token("alice", 7).unwrap();
+        let token = signer.token("alice", 7, "").unwrap();
         let verifier = keys(method, Some(public), None).unwrap();
         for _ in 0..2 {
             assert_eq!(verifier.user_of(&token), Some(("alice".into(), 7)), "{method}");
         }
-        assert!(verifier.token("alice", 7).unwrap_err().contains("verify-only"));
+        assert!(verifier.token("alice", 7, "").unwrap_err().contains("verify-only"));
         let mut forged = token.into_bytes();
         let at = forged.len() / 2;
         forged[at] ^= 1;
@@ -67,7 +67,7 @@ fn agrees_with_another_implementation_on_every_method() {
 
 #[test]
 fn accepts_pkcs8_keys_and_certificates() {
-    let token = keys("RS256", None, Some(include_bytes!("keys/rsa.pkcs8"))).unwrap().token("alice", 7).unwrap();
+    let token = keys("RS256", None, Some(include_bytes!("keys/rsa.pkcs8"))).unwrap().token("alice", 7, "").unwrap();
     let verifier = keys("RS256", Some(include_bytes!("keys/rsa.crt")), None).unwrap();
     assert_eq!(verifier.user_of(&token), Some(("alice".into(), 7)));
 }
@@ -76,7 +76,7 @@ fn accepts_pkcs8_keys_and_certificates() {
 fn hmac_secret_is_used_verbatim() {
     for method in ["HS256", "HS384", "HS512"] {
         let signer = keys(method, None, Some(b"secret")).unwrap();
-        let token = signer.token("bob", 1).unwrap();
+        let token = signer.token("bob", 1, "").unwrap();
         assert_eq!(keys(method, None, Some(b"secret")).unwrap().user_of(&token), Some(("bob".into(), 1)));
         assert_eq!(keys(method, None, Some(b"secret\n")).unwrap().user_of(&token), None);
     }
@@ -102,7 +102,7 @@ fn claims_of_the_wrong_type_are_rejected() {
 #[test]
 fn exp_and_nbf_bound_token_validity() {
     let keys = JwtKeys::new("HS256", None, Some(b"secret"), Duration::ZERO).unwrap();
-    let token = keys.token("bob", 1).unwrap();
+    let token = keys.token("bob", 1, "").unwrap();
     let claims = keys.verify(&token).unwrap();
     let expiry = claims.exp.unwrap();
     assert!(claims.is_valid_at(expiry) && !claims.is_valid_at(expiry + 1.0));

@@ -14,6 +14,7 @@ pub(super) struct ParsedClaims {
     pub(super) iat: Option<f64>,
     #[serde(default, deserialize_with = "timestamp")]
     pub(super) nbf: Option<f64>,
+    pub(super) password_id: Option<String>,
     /// Go accepts any number and truncates the fraction.
     pub(super) revision: f64,
     pub(super) username: String,
