@@ -116,9 +116,10 @@ fn a_partial_backup_does_not_start_as_an_empty_member() {
 
 /// tests/releases/README.md lists what the archives hold.
 #[test]
-fn old_data_dirs_are_migrated_and_can_be_rolled_back() {
-    let manual = include_str!("../../docs/upgrades-0.1.md");
-    let rollback = manual.lines().find(|line| line.contains("mv member/wal log")).expect("the documented rollback");
+fn old_data_dirs_are_migrated() {
+    // A past rollback to 0.1.0 has left the old layout, with files of a later release.
+    let rollback = "rm -rf member/quorate.reserve && mv member/snap/db member/snap/keyspace.data && mv member/snap data \
+                    && mv member/wal log && mv member/* . && rmdir member";
     let mut cluster = Cluster::start(&[Kind::Quorate]);
     let member = &mut cluster.members[0];
     let assert_complete = |member: &Member| {

@@ -7,13 +7,14 @@ mod zookeeper;
 use crate::harness::{Cluster, Fault, Product, Spec, for_both_products};
 use crate::support::wait;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
 /// `None` is the binary under test.
 type Build = Option<PathBuf>;
 
 for_both_products! {
+    #[ignore = "run by `cargo xtask prove upgrades`"]
+    after_a_full_stop,
     #[ignore = "run by `cargo xtask prove upgrades`"]
     from_the_other_build,
     #[ignore = "run by `cargo xtask prove upgrades`"]
@@ -22,20 +23,26 @@ for_both_products! {
     documented_rollback_undoes_an_upgrade,
 }
 
+/// The only direct upgrade from a release older than 0.4.0.
+fn after_a_full_stop(product: Product) {
+    data_opens_whole_after_a_kill(&mut prepare(product), &other_build(), &None);
+}
+
 fn from_the_other_build(product: Product) {
-    keeps_all_state(product, &other_build(), &None);
+    mixed_cluster_keeps_all_state(product, &other_build(), &None);
 }
 
 fn to_the_other_build(product: Product) {
-    keeps_all_state(product, &None, &other_build());
+    data_opens_whole_after_a_kill(&mut prepare(product), &None, &other_build());
+    mixed_cluster_keeps_all_state(product, &None, &other_build());
 }
 
 fn other_build() -> Build {
     Some(std::env::var_os("QUORATE_OTHER_BINARY").expect("QUORATE_OTHER_BINARY names another build").into())
 }
 
-fn keeps_all_state(product: Product, from: &Build, to: &Build) {
-    for scenario in [data_opens_whole_after_a_kill, members_are_replaced_one_at_a_time, a_late_member_installs_a_snapshot] {
+fn mixed_cluster_keeps_all_state(product: Product, from: &Build, to: &Build) {
+    for scenario in [members_are_replaced_one_at_a_time, a_late_member_installs_a_snapshot] {
         scenario(&mut prepare(product), from, to);
     }
 }
@@ -116,13 +123,6 @@ fn stop_and_prepare_rollback(cluster: &mut Cluster, member: usize) {
     wait("the member to create its reserve", || reserve.is_dir());
     cluster.stop(&[member]);
     std::fs::remove_dir_all(reserve).expect("delete the reserve");
-
-    if cluster.product == Product::Etcd && std::env::var_os("QUORATE_OTHER_HAS_OLD_FORMAT").is_some() {
-        let manual = include_str!("../../docs/upgrades-0.1.md");
-        let conversion = manual.lines().find(|line| line.contains("mv member/wal log")).expect("the documented conversion");
-        let status = Command::new("sh").args(["-c", conversion]).current_dir(cluster.members.dir(member)).status();
-        assert!(status.expect("run sh").success(), "{conversion}");
-    }
 }
 
 fn start(cluster: &mut Cluster, members: &[usize], build: &Build) {

@@ -11,9 +11,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The released commits, and whether each opens the data directories of this one without a conversion.
-const RELEASES: [(&str, bool); 5] =
-    [("25df464", false), ("4d11ca59", false), ("b7e96573", true), ("75898aa7", true), ("634dfebf", true)];
+/// The released commits, and whether each can run beside this one. The others are upgraded with all members stopped.
+const RELEASES: [(&str, bool); 6] =
+    [("25df464", false), ("4d11ca59", false), ("b7e96573", false), ("75898aa7", false), ("634dfebf", false), ("2a95b6d8", true)];
 
 /// The commit of the latest release.
 pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1].0;
@@ -21,8 +21,8 @@ pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1].0;
 /// Upgrades clusters of the latest `count` releases.
 pub(crate) fn upgrades(count: usize, binary: impl Fn() -> Result<PathBuf, String>) -> Stages {
     let mut stages = Stages::default();
-    for (commit, opens_our_data) in RELEASES.into_iter().rev().take(count) {
-        stages.run(commit, || test_with(&binary()?, &build_commit(commit)?, opens_our_data));
+    for (commit, is_rolling) in RELEASES.into_iter().rev().take(count) {
+        stages.run(commit, || test_with(&binary()?, &build_commit(commit)?, is_rolling));
     }
     stages
 }
@@ -41,15 +41,12 @@ pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result
     test_with(own, &script, true)
 }
 
-fn test_with(own: &Path, other: &Path, opens_our_data: bool) -> Result<TestResults, String> {
+fn test_with(own: &Path, other: &Path, is_rolling: bool) -> Result<TestResults, String> {
     peers::fetch()?;
-    let mut filter = vec!["--ignored", "--test-threads=2", "scenarios::other_builds::"];
+    let scenarios = if is_rolling { "scenarios::other_builds::" } else { "scenarios::other_builds::after_a_full_stop::" };
+    let filter = ["--ignored", "--test-threads=2", scenarios];
     let [own, other] = [own, other].map(Path::to_string_lossy);
-    let mut variables = vec![(dist::BINARY_ENV, &*own), ("QUORATE_OTHER_BINARY", &*other)];
-    if !opens_our_data {
-        filter.extend(["--skip", "::to_the_other_build::"]);
-        variables.push(("QUORATE_OTHER_HAS_OLD_FORMAT", "true"));
-    }
+    let variables = [(dist::BINARY_ENV, &*own), ("QUORATE_OTHER_BINARY", &*other)];
     cargo_test(&crate::test::PROCESSES, &filter, &variables)
 }
 

@@ -64,13 +64,9 @@ pub(super) static STAGES: [Stage; 31] = [
         test::install_tools(test::FAULT_TOOLS)?;
         test::install_tools(test::DISK_TOOLS)?;
         conda::fetch_seaweedfs()?;
-        // Version 0.2.0 writes the legacy format.
-        let legacy = other_builds::build_commit("75898aa7")?.display().to_string();
         let previous = other_builds::build_commit(other_builds::LATEST_RELEASE)?.display().to_string();
-        processes(options, &["--ignored", "deployment::upgrade::backup::"], &[("QUORATE_OTHER_BINARY", &previous)])?;
-
         let filter = ["--include-ignored", "--test-threads=4", "scenarios::backup::", "deployment::upgrade::backup::"];
-        processes(options, &filter, &[("QUORATE_OTHER_BINARY", &legacy)])
+        processes(options, &filter, &[("QUORATE_OTHER_BINARY", &previous)])
     }),
     stage("ipv6", |options| processes(options, &ON_IPV6, &[("QUORATE_TEST_IPV6", "true")])),
     group("upgrades", |options| other_builds::upgrades(options.select(1, usize::MAX), || options.binary())),

@@ -39,7 +39,7 @@ pub struct Member {
     /// The weight within `group`, 1 by default.
     pub weight: Option<u64>,
     pub contact: Contact,
-    /// Such as "Quorate 0.1.0", "etcd 3.5.16" or "ZooKeeper 3.9.3".
+    /// Such as "Quorate 0.4.0", "etcd 3.5.16" or "ZooKeeper 3.9.3".
     pub version: Option<String>,
     /// The member's own report.
     pub facts: Option<MemberFacts>,

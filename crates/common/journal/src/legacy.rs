@@ -97,7 +97,7 @@ pub(crate) fn line(line: &str) -> Option<(Source, Event, String)> {
 }
 
 /// Converts a sentence without its subject.
-pub(crate) fn event(sentence: &str) -> Event {
+fn event(sentence: &str) -> Event {
     let repeated = sentence.strip_suffix(" times by now)").and_then(|rest| rest.rsplit_once(" (said "));
     Event::from_json(&look_up(EVENTS, "kind", repeated.map_or(sentence, |(sentence, _)| sentence)))
 }

@@ -10,7 +10,7 @@
 //! Kinds, reason codes and field names are a stable format: add new ones, but do not rename them. A field that is added to an
 //! existing kind needs a default.
 //!
-//! Earlier releases wrote only the sentence. The `legacy` module converts their lines and status reports to events.
+//! Earlier releases wrote only the sentence. The `legacy` module converts their lines to events.
 
 #![forbid(unsafe_code)]
 

@@ -1,6 +1,6 @@
 //! Events in the `decisions` list of `/quorate/status`.
 
-use crate::{Event, legacy};
+use crate::Event;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -15,18 +15,17 @@ pub struct StatusEvent {
     pub event: Event,
 }
 
-/// Earlier releases omit the event, and later ones may extend it.
+/// Later releases may extend the event.
 #[derive(Deserialize)]
 struct AnyRelease {
     wall_ms: u64,
     text: String,
-    event: Option<Value>,
+    event: Value,
 }
 
 impl From<AnyRelease> for StatusEvent {
     fn from(AnyRelease { wall_ms, text, event }: AnyRelease) -> StatusEvent {
-        let event = event.as_ref().map_or_else(|| legacy::event(&text), Event::from_json);
-        StatusEvent { wall_ms, text, event }
+        StatusEvent { wall_ms, text, event: Event::from_json(&event) }
     }
 }
 
@@ -35,14 +34,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_is_interpreted_only_if_the_event_is_missing() {
-        for (field, expected) in [
-            ("", Event::StopRequested),
-            (r#","event":{"kind":"paused","elapsed_ms":7}"#, Event::Paused { elapsed_ms: 7 }),
-            (r#","event":{"kind":"future"}"#, Event::Unknown),
-        ] {
-            // The text is a frozen legacy phrase.
-            let json = format!(r#"{{"wall_ms":1,"text":"was told to stop"{field}}}"#);
+    fn event_of_a_later_release_is_unknown() {
+        for (event, expected) in
+            [(r#"{"kind":"paused","elapsed_ms":7}"#, Event::Paused { elapsed_ms: 7 }), (r#"{"kind":"future"}"#, Event::Unknown)]
+        {
+            let json = format!(r#"{{"wall_ms":1,"text":"","event":{event}}}"#);
             assert_eq!(serde_json::from_str::<StatusEvent>(&json).unwrap().event, expected);
         }
     }

@@ -54,7 +54,7 @@ pub struct ServerState {
     pub members: Vec<Member>,
     /// Uncommitted memberships whose quorums the server also needs.
     pub pending: Vec<Vec<Member>>,
-    /// Rises with each addition and removal. Version 0.2.0 reports zero for etcd.
+    /// Rises with each addition and removal.
     pub version: u64,
     /// The epoch and index at the end of the log.
     pub position: (u64, u64),

@@ -18,6 +18,7 @@ pub mod journal_queue;
 #[cfg(feature = "servers")]
 pub mod management;
 pub mod memory_limit;
+pub mod outdated_peer;
 #[cfg(feature = "servers")]
 pub mod own_pod;
 #[cfg(feature = "servers")]

@@ -112,7 +112,7 @@ impl StatusClient {
         Some(serde_json::from_str::<View>(json).ok()?.requests)
     }
 
-    /// Fetches a member's journal. Earlier releases do not serve it.
+    /// Fetches a member's journal.
     pub async fn journal(&self, client_url: &str, timeout: Duration) -> Option<String> {
         String::from_utf8(self.get(client_url, "/quorate/journal", timeout).await?.to_vec()).ok()
     }

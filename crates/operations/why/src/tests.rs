@@ -94,13 +94,11 @@ fn status_and_journal_report_same_leaders() {
     let terms = |entries: Vec<Entry>| -> Vec<u64> {
         leader_period::all(&Journals::merge(entries)).iter().map(|period| period.term).collect()
     };
-    for format in FORMATS {
-        for product in PRODUCTS {
-            let report = serde_json::from_str(&recorded(format, product, "m1.status.json")).unwrap();
-            let from_status = terms(running::entries(&report, &[]));
-            let from_journal = terms(journals::parse(&recorded(format, product, "m1.journal")));
-            assert!(!from_status.is_empty() && from_journal.ends_with(&from_status), "{from_status:?} {from_journal:?}");
-        }
+    for product in PRODUCTS {
+        let report = serde_json::from_str(&recorded("typed", product, "m1.status.json")).unwrap();
+        let from_status = terms(running::entries(&report, &[]));
+        let from_journal = terms(journals::parse(&recorded("typed", product, "m1.journal")));
+        assert!(!from_status.is_empty() && from_journal.ends_with(&from_status), "{from_status:?} {from_journal:?}");
     }
 }
 

@@ -11,11 +11,13 @@ use consensus::{DirId, LinkLoss, NodeId};
 use journal::Event;
 use raft::Body;
 use resolver::{Resolver, split_host_port};
+use runtime::outdated_peer;
 use runtime::peer_socket::all_refuse;
 use std::convert::Infallible;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::{sleep, timeout};
@@ -40,10 +42,12 @@ pub(super) enum Incoming {
 struct Link {
     transport: Arc<Transport>,
     peer: NodeId,
+    /// Whether the warning about an outdated release was logged.
+    has_warned: AtomicBool,
 }
 
 pub(super) async fn run(transport: Arc<Transport>, peer: NodeId, incoming: Receiver<Incoming>) {
-    let link = Link { transport, peer };
+    let link = Link { transport, peer, has_warned: AtomicBool::new(false) };
     let shared = &link.transport.shared;
     let removed = async {
         shared.wait_for_metadata(|metadata| metadata.roster.removed.contains(&peer.0)).await;
@@ -191,6 +195,10 @@ impl Link {
                 Some(payload) => payload,
                 None => reader.frame(FRAME_BYTES_MAX).await?,
             };
+            if message::is_outdated_ping(&payload) {
+                self.warn_of_outdated_peer();
+                continue;
+            }
 
             let bytes = (payload.len() + MESSAGE_OVERHEAD_BYTES) as u32;
             match message::decode(payload)? {
@@ -214,6 +222,12 @@ impl Link {
                     self.transport.report(PeerEvent::Received { from: self.peer, dir_id, message, _permit: permit });
                 }
             }
+        }
+    }
+
+    fn warn_of_outdated_peer(&self) {
+        if !self.has_warned.swap(true, Ordering::Relaxed) {
+            tracing::warn!(member = self.transport.shared.options.id, peer = self.peer.0, "{}", outdated_peer::WARNING);
         }
     }
 

@@ -1,7 +1,7 @@
 //! The payload of a link's frames.
 //!
 //! ```text
-//!   ping       128: u8 │ has space: u8 │ is behind: u8, which version 0.3.0 omits and ignores
+//!   ping       128: u8 │ has space: u8 │ is behind: u8
 //!   fragment   129: u8 │ is last: u8 │ a part of another payload
 //!   acked      130: u8 │ term: u64 │ index: u64
 //!   metadata   0: u8 │ JSON
@@ -98,12 +98,18 @@ fn put_data(buffer: &mut Vec<u8>, kind: EntryKind, data: &[u8]) {
     buffer.extend_from_slice(data);
 }
 
+/// Whether `payload` is a ping of release 0.3.0, which has only one flag.
+pub(super) fn is_outdated_ping(payload: &[u8]) -> bool {
+    matches!(payload, [PING, _])
+}
+
 pub(super) fn decode(mut payload: Bytes) -> io::Result<Frame> {
     let frame = match payload.try_get_u8() {
         Err(_) => None,
-        Ok(PING) => {
-            payload.try_get_u8().ok().map(|flag| Frame::Ping { has_space: flag != 0, is_behind: payload.first() == Some(&1) })
-        }
+        Ok(PING) => match payload[..] {
+            [has_space, is_behind, ..] => Some(Frame::Ping { has_space: has_space != 0, is_behind: is_behind == 1 }),
+            _ => None,
+        },
         Ok(FRAGMENT) => payload.try_get_u8().ok().map(|flag| Frame::Fragment { data: payload, is_last: flag != 0 }),
         Ok(ACKNOWLEDGED) => Decoder(payload).position().map(Frame::Acknowledged),
         Ok(METADATA) => serde_json::from_slice(&payload).ok().map(Frame::Metadata),
@@ -167,6 +173,12 @@ impl Decoder {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_ping_of_0_3_0_is_outdated() {
+        assert!(is_outdated_ping(&[PING, 1]));
+        assert!(!is_outdated_ping(&[PING, 1, 0]) && !is_outdated_ping(&[FRAGMENT, 1]));
+    }
 
     #[test]
     fn frames_round_trip_and_noise_does_not_panic() {

@@ -63,7 +63,7 @@ async fn send(connection: &mut Connection, query: &Query) -> Result<Vec<u8>, Str
     let (data, stat) = connection.data(&path, false).await.map_err(|error| match error {
         ClientError::Rejected(code) if code == ErrorCode::NoAuth.number() => NOT_AUTHORIZED.to_owned(),
         ClientError::Rejected(code) if code == ErrorCode::NoNode.number() => {
-            "it runs Java ZooKeeper or Quorate 0.1.0, which record no usage".to_owned()
+            "it runs Java ZooKeeper, which records no usage".to_owned()
         }
         ClientError::Rejected(code) => show::error(code),
         ClientError::Connection(reason) => reason,

@@ -106,12 +106,7 @@ async fn collect(clients: &Clients) -> EnsembleReport {
             ports.insert(id, report.ports);
             (member.version, member.facts) = (Some(report.version), Some(report.facts));
         } else if core.shared.peer_infos.is_quorate(NodeId(id)) == Some(false) {
-            member.version = Some("Java ZooKeeper or Quorate 0.1.0".to_owned());
-        } else if !responses.contains_key(&id)
-            && core.shared.reports.is_connected(id)
-            && core.shared.peer_infos.is_quorate(NodeId(id)).is_some()
-        {
-            member.version = Some(zookeeper_health::WITHOUT_REPORTS.to_owned());
+            member.version = Some("Java ZooKeeper".to_owned());
         }
     }
 

@@ -19,7 +19,7 @@ const PREVIOUS_MARKER: &str = "\n#earlier";
 const QUORATE_MARKER: &str = "\n#quorate";
 /// Follows that marker if the sender accepts an [epoch from the clock](znodes::epoch_floor). Quorate 0.4.0 rejects such a jump.
 const CLOCK_EPOCHS_MARKER: &str = "\n#clock-epochs";
-/// Precedes each pending membership in the file. It is a comment, so Quorate 0.1.0 can read the file.
+/// Precedes each pending membership in the file.
 const PENDING_MARKER: &str = "#pending\n";
 /// Maximum number of memberships accepted from peers. A healthy ensemble has only a few.
 const REPORTED_MAX: usize = 16;

@@ -158,7 +158,7 @@ impl SharedStatus {
     pub(crate) fn check_restore_preconditions(&self, me: NodeId) -> Result<(), String> {
         if let Some(id) = self.peers(me).into_iter().find(|&id| self.peer_infos.is_quorate(id) == Some(false)) {
             return Err(format!(
-                "server {} runs Java ZooKeeper or Quorate 0.1.0, so a restore could leave servers with different trees: \
+                "server {} runs Java ZooKeeper, so a restore could leave servers with different trees: \
                  replace it first, or stop all servers and copy the same data directory to each",
                 id.0
             ));

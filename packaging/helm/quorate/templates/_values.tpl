@@ -132,13 +132,7 @@
 {{- $namespace := .Release.Namespace }}
 {{- $running := lookup "apps/v1" "StatefulSet" $namespace $name }}
 {{- $_ := set .State "running" $running }}
-
-{{- /* Chart 0.2.0 gave the ConfigMap of a nested subchart another name. */}}
-{{- $installedName := include "quorate.installedName" . }}
-{{- range dig "spec" "template" "spec" "volumes" list $running }}
-{{- if and (eq .name "installed") .configMap }}{{ $installedName = .configMap.name }}{{ end }}
-{{- end }}
-{{- $_ := set .State "installed" (dig "data" dict (lookup "v1" "ConfigMap" $namespace $installedName)) }}
+{{- $_ := set .State "installed" (dig "data" dict (lookup "v1" "ConfigMap" $namespace (include "quorate.installedName" .))) }}
 
 {{- /* After `kubectl delete statefulset --cascade=orphan`, only the Services and pods remain. */}}
 {{- $selector := dig "spec" "selector" "matchLabels" dict $running }}

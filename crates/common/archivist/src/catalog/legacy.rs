@@ -1,6 +1,6 @@
 //! Reads the part of an archive that version 0.2.0 has written. That format has no manifest, so the objects' names describe it.
 //!
-//! During a rolling upgrade, members of both versions upload the same writes, each in its own format.
+//! A past rolling upgrade from that version, or a rollback to it, has left the same writes in both formats.
 
 use super::{Missing, Run, chains};
 use crate::clock::Period;

@@ -4,7 +4,7 @@
 //!   LOCATION ARCHIVE 0 generation=N archived=EPOCH-INDEX directory=N site=N tenure=N rejected=ARCHIVE empty=1
 //! ```
 //!
-//! Numbers are hexadecimal, and 0 or a missing word means none. Version 0.2.0 reads and writes only the first three.
+//! Numbers are hexadecimal, and 0 or a missing word means none. Version 0.2.0 wrote only the first three.
 
 use consensus::Position;
 use core::fmt;

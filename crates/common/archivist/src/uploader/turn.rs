@@ -23,7 +23,7 @@ const RENEWAL_PERCENT: u64 = 84;
 const LEASE_PERCENT: u64 = 91;
 /// Maximum random delay, which keeps members from taking over at the same time.
 pub(super) const JITTER_PERCENT: u64 = 3;
-/// Lease duration that is assumed if the manifest names no holder. An idle member of version 0.2.0 writes every six intervals.
+/// Lease duration that is assumed if the manifest names no holder.
 const LEGACY_LEASE_PERCENT: u64 = 350;
 /// The delay after a first failure. It doubles up to the time between renewals.
 const RETRY_PERCENT: u64 = 5;

@@ -42,7 +42,7 @@ impl Judgement<'_> {
         self.backups().filter_map(|(_, backup)| backup.newest_write_age_ms).min()
     }
 
-    /// Without a leader, a member of version 0.2.0 reports no lag.
+    /// Omits a member that reports no lag but has lost the leader, because it may lack the latest writes.
     fn backups(&self) -> impl Iterator<Item = (&Member, BackupFacts)> {
         self.cluster.members.iter().filter_map(|member| {
             let facts = member.facts.as_ref()?;

@@ -1,7 +1,7 @@
 //! `quorate status`: the status of each endpoint, and the verdict on the whole cluster.
 //!
-//! A Quorate member supplies the facts of all its peers. The client ports fill the gaps: members that run Go etcd or an earlier
-//! release, and those beyond a partition.
+//! A Quorate member supplies the facts of all its peers. The client ports fill the gaps: members that run Go etcd, and those
+//! beyond a partition.
 
 mod probe;
 

@@ -65,5 +65,5 @@ async fn upgrade(ctx: &Context, target: Version) -> Result {
             return ctx.printer.text(&response, &format!("The cluster version is {}.\n", response.version));
         }
     }
-    Err(Error::failed("cannot upgrade the cluster through Go etcd or Quorate 0.1.0; add a current Quorate member to --endpoints"))
+    Err(Error::failed("cannot upgrade the cluster through Go etcd; add a Quorate member to --endpoints"))
 }

@@ -111,7 +111,7 @@ impl Session {
     /// Requests the member's space or load, as JSON.
     pub(crate) async fn usage(&self, query: &usage::Query) -> Result<Vec<u8>, String> {
         const BODY_BYTES_MAX: usize = 16 << 20;
-        const UNSUPPORTED: &str = "it runs Go etcd or Quorate 0.1.0, which record no usage";
+        const UNSUPPORTED: &str = "it runs Go etcd, which records no usage";
         let request = http::Request::post(format!("{}?{query}", usage::ROUTE)).body(Body::empty());
         let response = self.transport.clone().oneshot(request.map_err(|error| error.to_string())?).await;
         let response = response.map_err(|error| format!("{}; perhaps {UNSUPPORTED}", root_cause(&*error)))?;

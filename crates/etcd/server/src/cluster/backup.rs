@@ -13,7 +13,7 @@ use identity::{History, Lineage};
 use keyspace::Member;
 use replica::{Rejection, SpaceLevel};
 use runtime::integrity::Integrity;
-use runtime::own_pod::OwnPod;
+use runtime::own_pod;
 use std::cmp::Ordering;
 use std::sync::{Arc, Mutex, PoisonError, Weak, mpsc};
 use std::time::{Duration, Instant};
@@ -62,7 +62,7 @@ impl Site {
     pub(crate) fn new(config: &Config, me: NodeId) -> Site {
         let configured = config.initial_advertise_peer_urls.iter().map(ToString::to_string);
         let peer_urls = (!config.has_default_peer_urls).then(|| configured.collect());
-        let namespace = OwnPod::find().and_then(|pod| pod.name.to_string().split('.').nth(2).map(str::to_owned));
+        let namespace = own_pod::find().and_then(|pod| pod.to_string().split('.').nth(2).map(str::to_owned));
         Site { me, peer_urls, namespace }
     }
 

@@ -322,7 +322,7 @@ impl MembershipChangeHandle {
     }
 }
 
-/// Whether a member of `cluster` served `/downgrade/enabled`. Earlier releases respond without a read, and without a cluster id.
+/// Whether a member of `cluster` served `/downgrade/enabled`.
 fn is_linearizable_response(head: &Response<()>, cluster: u64) -> bool {
     let responder = head.headers().get(CLUSTER_ID).and_then(|id| id.to_str().ok()).and_then(parse_id);
     head.status() == StatusCode::OK && responder == Some(NodeId(cluster))

@@ -43,16 +43,13 @@ async fn fetch_from(shared: &TransportState, peer: &Peer, url: Url) -> Option<Me
             let member = serde_json::from_slice::<Member>(&body).ok().filter(|member| member.id == peer.id.to_string())?;
             shared.verify_history(peer.id, head.headers()).await.ok().map(|()| member)
         }
-        StatusCode::NOT_FOUND => Some(Member { version: version(shared, peer, &url).await, ..Member::default() }),
+        StatusCode::NOT_FOUND => Some(Member { version: go_version(shared, &url).await, ..Member::default() }),
         _ => None,
     }
 }
 
-/// The version of a peer that serves no facts.
-async fn version(shared: &TransportState, peer: &Peer, url: &Url) -> Option<String> {
-    if peer.link.incarnation() != 0 {
-        return Some("Quorate 0.1.0".to_owned());
-    }
+/// The version of a Go member, which serves no facts.
+async fn go_version(shared: &TransportState, url: &Url) -> Option<String> {
     let (_, body) = shared.client.get(url, VERSION, shared.client.scaled(TIMEOUT)).await.ok()?;
     Some(format!("etcd {}", json::from_slice::<Versions>("a version", &body).ok()?.server))
 }

@@ -9,7 +9,7 @@ use etcd_wire::version::{MIN_CLUSTER, SERVER, Version};
 use hyper::header::{HOST, HeaderMap, HeaderValue};
 use identity::{Claim, History, PodName};
 use keyspace::GoRelease;
-use runtime::own_pod::OwnPod;
+use runtime::own_pod;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 /// Quorate extension: a value that changes with every process start. Go members do not send it and ignore it.
@@ -20,6 +20,8 @@ const BOUND_PROPOSALS: &str = "x-quorate-bound-proposals";
 const BOUND_READS: &str = "x-quorate-bound-reads";
 /// Announces that the sender exchanges reports of what each member has synced.
 const REPORTS: &str = "x-quorate-reports";
+/// Identifies release 0.3.0. No other release sends it.
+const LOCK_CLAIMS: &str = "x-quorate-lock-claims";
 
 /// Quorate extension: the process's peer listen URLs. They differ from `X-PeerURLs` if it runs on a copy of a member's data
 /// directory.
@@ -28,10 +30,8 @@ pub(crate) const LISTEN_URLS: &str = "x-quorate-listens";
 /// Quorate extension: the log index as of which `X-PeerURLs` is valid. The URLs with the higher index win.
 const URLS_AS_OF: &str = "x-quorate-urls-as-of";
 
-/// Quorate extension: the sender's [`PodName`], or `none`. Version 0.2.0 omits it.
+/// Quorate extension: the sender's [`PodName`], or `none`.
 const POD: &str = "x-quorate-pod-name";
-/// Quorate extension: the same, if the name is [unique](OwnPod::is_unique). Versions up to 0.3.0 need it while DNS is stale.
-const UNIQUE_POD: &str = "x-quorate-pod";
 
 /// Quorate extension: the id of the member that responds.
 const RESPONDER: &str = "x-quorate-member";
@@ -52,7 +52,7 @@ pub(crate) struct Identity {
     pub(crate) incarnation: u64,
     peer_urls: Arc<RwLock<PeerUrlsAtIndex>>,
     listen_urls: String,
-    pod: Option<OwnPod>,
+    pod: Option<PodName>,
 }
 
 impl Identity {
@@ -65,7 +65,7 @@ impl Identity {
         listen_urls: &[Url],
     ) -> Identity {
         let peer_urls = Arc::new(RwLock::new(PeerUrlsAtIndex { urls: peer_urls.to_vec(), as_of }));
-        Identity { me, cluster, incarnation, peer_urls, listen_urls: join_urls(listen_urls), pod: OwnPod::find() }
+        Identity { me, cluster, incarnation, peer_urls, listen_urls: join_urls(listen_urls), pod: own_pod::find() }
     }
 
     /// Updates the advertised URLs as of log index `as_of`.
@@ -101,24 +101,20 @@ impl Identity {
     }
 
     pub(super) fn add_pod(&self, headers: &mut HeaderMap) {
-        headers.insert(POD, self.pod.as_ref().map_or(HeaderValue::from_static("none"), |pod| header_value(&pod.name)));
-        if let Some(pod) = self.pod.as_ref().filter(|pod| pod.is_unique) {
-            headers.insert(UNIQUE_POD, header_value(&pod.name));
-        }
+        headers.insert(POD, self.pod.as_ref().map_or(HeaderValue::from_static("none"), header_value));
     }
 
     pub(super) fn with_dir_ids(&self, dir_ids: DirIds) -> identity::Identity {
         let history = History { cluster: Some(self.cluster), dir_ids, ..History::default() };
-        identity::Identity { member: self.me, history, pod: self.pod.as_ref().map(|pod| pod.name.clone()) }
+        identity::Identity { member: self.me, history, pod: self.pod.clone() }
     }
 
     /// Whether the sender of a request says that it has no pod name, although the member at `hosts` is a pod.
     pub(super) fn is_outside_pod(&self, headers: &HeaderMap, hosts: &[&str]) -> bool {
-        headers.contains_key(POD) && pod(headers).is_none() && self.pod.as_ref().is_some_and(|own| own.name.has_member(hosts))
+        headers.contains_key(POD) && pod(headers).is_none() && self.pod.as_ref().is_some_and(|own| own.has_member(hosts))
     }
 
     /// Adds the headers of a `/raft*` response. Those to streams and probes also carry the version, member id and incarnation.
-    /// So must the rejection of an invalid stream path, by which versions up to 0.3.0 verify a caller.
     pub(crate) fn add_response_headers(&self, headers: &mut HeaderMap, stream: bool) {
         self.add_cluster_id(headers);
         if stream {
@@ -158,7 +154,7 @@ pub(super) fn claim(peer: NodeId, headers: &HeaderMap, dir_ids: DirIds) -> Claim
 }
 
 fn pod(headers: &HeaderMap) -> Option<PodName> {
-    PodName::parse(headers.get(POD).or(headers.get(UNIQUE_POD))?.to_str().ok()?)
+    PodName::parse(headers.get(POD)?.to_str().ok()?)
 }
 
 pub(super) fn hosts(urls: &[Url]) -> impl Iterator<Item = &str> {
@@ -177,6 +173,11 @@ pub(super) fn is_misdirected(own: &Identity, headers: &HeaderMap) -> bool {
 /// Returns the sender's incarnation, or 0 if it sent none.
 pub(crate) fn incarnation(headers: &HeaderMap) -> u64 {
     headers.get(INCARNATION).and_then(|value| u64::from_str_radix(value.to_str().ok()?, 16).ok()).unwrap_or(0)
+}
+
+/// Whether a stream's request or response is from a Quorate release older than 0.4.0. Bound reads came with 0.3.0.
+pub(super) fn is_outdated(headers: &HeaderMap) -> bool {
+    incarnation(headers) != 0 && (headers.contains_key(LOCK_CLAIMS) || !headers.contains_key(BOUND_READS))
 }
 
 /// Returns the sender's release, if it runs a supported Go etcd.
@@ -224,6 +225,28 @@ fn header_value(value: &impl ToString) -> HeaderValue {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_quorate_before_0_4_0_is_outdated() {
+        let releases: [(&str, &[&'static str], bool); 5] = [
+            ("Go etcd", &[], false),
+            ("0.1.0", &[INCARNATION], true),
+            ("0.2.0", &[INCARNATION, BOUND_PROPOSALS], true),
+            ("0.3.0", &[INCARNATION, BOUND_PROPOSALS, BOUND_READS, LOCK_CLAIMS], true),
+            ("0.4.0", &[INCARNATION, BOUND_PROPOSALS, BOUND_READS], false),
+        ];
+        for (release, names, expected) in releases {
+            let mut headers = HeaderMap::new();
+            for &name in names {
+                headers.insert(name, HeaderValue::from_static("1"));
+            }
+            assert_eq!(is_outdated(&headers), expected, "{release}");
+        }
+
+        let mut headers = HeaderMap::new();
+        Identity::new(NodeId(1), 2, 3, (&[], 0), &[]).add_request_headers(&mut headers);
+        assert!(!is_outdated(&headers));
+    }
 
     #[test]
     fn check_accepts_only_compatible_members_of_same_cluster() {

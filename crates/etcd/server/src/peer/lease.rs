@@ -157,7 +157,7 @@ pub(crate) enum BatchReply {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum BatchError {
-    /// The leader is Go etcd or an older Quorate.
+    /// The leader is Go etcd.
     Unsupported,
     Failed,
 }

@@ -14,7 +14,7 @@
 //!    └──────────────── (Disconnected: Refused) ─ every address refuses ───┘
 //! ```
 
-use super::identity::{RaftExtensions, incarnation};
+use super::identity::{RaftExtensions, incarnation, is_outdated};
 use super::inbox::{PeerEvent, PerPeerInboxSender};
 use super::outbox::estimated_size;
 use super::urls::UrlPicker;
@@ -28,14 +28,17 @@ use hyper::HeaderMap;
 use identity::{CallerRejection, Incumbent};
 use resolver::Resolver;
 use runtime::clock::Clock;
+use runtime::outdated_peer;
 use runtime::panic_watch::PanicWatch;
 use runtime::peer_socket::{self, is_refused};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 use tokio::time::timeout;
+use tracing::warn;
 
 /// Delay before re-probing a peer that still accepts connections. An exiting process may close its listener after its other
 /// sockets. One repetition is enough: each probe stays open for a while, and a refused dial starts another.
@@ -51,6 +54,8 @@ pub(crate) struct Link {
     panic_watch: PanicWatch,
     state: Mutex<State>,
     went_down: Notify,
+    /// The last process of the peer that was reported as outdated, or 0.
+    outdated_incarnation: AtomicU64,
     clock: Clock,
 }
 
@@ -103,6 +108,7 @@ impl Link {
             panic_watch,
             state: Mutex::default(),
             went_down: Notify::new(),
+            outdated_incarnation: AtomicU64::new(0),
             clock: Clock::new(),
         })
     }
@@ -114,7 +120,11 @@ impl Link {
 
     /// Registers a new stream to or from the peer's process that sent `headers`.
     pub(crate) fn open_stream(self: &Arc<Link>, headers: &HeaderMap) -> OpenStream {
-        self.open(incarnation(headers), RaftExtensions::announced_in(headers))
+        let process = incarnation(headers);
+        if is_outdated(headers) && self.outdated_incarnation.swap(process, Ordering::Relaxed) != process {
+            warn!(peer = %self.peer, "{}", outdated_peer::WARNING);
+        }
+        self.open(process, RaftExtensions::announced_in(headers))
     }
 
     fn open(self: &Arc<Link>, incarnation: u64, extensions: RaftExtensions) -> OpenStream {

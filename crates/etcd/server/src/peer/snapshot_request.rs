@@ -22,7 +22,7 @@ const NO_TERM: u64 = 0;
 /// The reason that a peer sent no snapshot.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SnapshotRequestError {
-    #[error("it runs Go etcd or Quorate 0.1.0")]
+    #[error("it runs Go etcd")]
     Unsupported,
     #[error("{0}")]
     Failed(String),

@@ -69,7 +69,7 @@ async fn begin(connection: &mut Connection, path: &str) -> Result<String, String
     };
     let (data, stat) = reply.map_err(|error| match error {
         ClientError::Rejected(code) if code == ErrorCode::NoNode.number() => {
-            "the server runs Java ZooKeeper or Quorate 0.1.0; choose another with --servers, or use its admin server as in \
+            "the server runs Java ZooKeeper; choose another with --servers, or use its admin server as in \
              docs/zookeeper/backup.md"
                 .to_owned()
         }

@@ -27,7 +27,7 @@ pub(crate) struct Probe {
     pub(super) srvr: Result<SrvrOutput, String>,
     /// Whether a process accepted the connection, even if it then closed it or failed the TLS handshake.
     pub(super) is_listening: bool,
-    /// `None` from Java and earlier releases.
+    /// `None` from Java, or if the request failed.
     pub(super) report: Option<EnsembleReport>,
 }
 

@@ -37,6 +37,7 @@ use bytes::{Bytes, BytesMut};
 use consensus::{LinkKind, LinkLoss, NodeId, SmallMap};
 use dial_back::DialBackWait;
 use replica::PriorityAnnouncement;
+use runtime::outdated_peer;
 use runtime::panic_watch::PanicWatch;
 use runtime::task::spawn_local;
 use std::cell::{Cell, RefCell};
@@ -48,7 +49,7 @@ use tokio::net::TcpListener;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::sleep;
-use tracing::debug;
+use tracing::{debug, warn};
 use zab::{Notification, PeerReport};
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress, Server};
 
@@ -109,6 +110,8 @@ struct Peer {
     /// Number of redials since the last stable connection, or the last notification that found no connection.
     redials: u32,
     redial_scheduled: bool,
+    /// Whether the warning about an outdated release was logged.
+    has_warned: bool,
     /// Wakes the connection task when a notification is pending.
     wake: Rc<Notify>,
 }
@@ -231,6 +234,14 @@ impl ElectionTransport {
         if let Some(tls) = self.tls.clone() {
             spawn_local(self.panic_watch.task(tls_check::run(self.clone(), tls, failures)));
         }
+    }
+
+    /// Warns once for each configured peer.
+    fn warn_of_outdated_peer(&self, sid: i64) {
+        let mut peers = self.peers.borrow_mut();
+        let Some(peer) = peers.get_mut(&sid).filter(|peer| peer.configured && !peer.has_warned) else { return };
+        peer.has_warned = true;
+        warn!(peer = sid, "{}", outdated_peer::WARNING);
     }
 
     fn note_error(&self, error: &std::io::Error) {

@@ -5,7 +5,7 @@ use crate::membership::{Memberships, stored_memberships, was_used_by_java};
 use consensus::{Configuration, DirId, DirIds, NodeId, Position, SmallMap, SmallSet};
 use identity::{Branch, Claim, Founding, History, Identity, Stranger};
 use runtime::clock::random_u64;
-use runtime::own_pod::OwnPod;
+use runtime::own_pod;
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -71,7 +71,7 @@ impl Retained {
 impl PeerIdentities {
     /// An identity without a directory id or founders.
     pub(crate) fn new(config: &Config, disk: Disk) -> PeerIdentities {
-        let pod = config.pod.clone().or_else(|| Some(OwnPod::find()?.name));
+        let pod = config.pod.clone().or_else(own_pod::find);
         let history = History { lineage: config.lineage, ..History::default() };
         let own = Claim::new(Identity { member: config.me(), history, pod });
         PeerIdentities {

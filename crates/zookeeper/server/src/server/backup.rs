@@ -9,7 +9,7 @@ use crate::status::SharedStatus;
 use archive::{Backup, BackupGuard, BaseSnapshot, LogLookup, MemberDirs, Product, Result, Source, StateHash};
 use consensus::{Entry, Position, StateMachine};
 use identity::{Claim, History, Lineage};
-use runtime::own_pod::OwnPod;
+use runtime::own_pod;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -203,7 +203,7 @@ impl Site {
         standalone.extend(client_address.map(|address| format!("{host}:{}", address.port())));
         standalone.extend(config.standalone_server.iter().flat_map(quorum_addresses));
 
-        let pod = config.pod.clone().or_else(|| Some(OwnPod::find()?.name));
+        let pod = config.pod.clone().or_else(own_pod::find);
         let namespace = pod.and_then(|pod| pod.to_string().split('.').nth(2).map(str::to_owned));
         Ok(Site { standalone, namespace })
     }

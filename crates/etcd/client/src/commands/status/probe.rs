@@ -1,4 +1,4 @@
-//! Queries one client port, and converts the reports of Go etcd and of earlier releases to facts.
+//! Queries one client port, and converts the reports of Go etcd to facts.
 
 use crate::commands::Context;
 use crate::connection::endpoint::{Endpoint, http_connector};
@@ -64,10 +64,9 @@ impl Probe {
         let status = self.status.clone().ok().or_else(|| public_status(&self.report))?;
         let id = format!("{:x}", status.header.as_ref()?.member_id);
         let facts = from_value::<MemberFacts>(self.report["facts"].clone()).ok();
-        let version = match (&facts, self.report["version"].as_str()) {
-            (Some(_), Some(version)) => format!("Quorate {version}"),
-            _ if self.report.is_null() => format!("etcd {}", status.version),
-            _ => "Quorate 0.1.0".to_owned(),
+        let version = match self.report["version"].as_str() {
+            Some(version) => format!("Quorate {version}"),
+            None => format!("etcd {}", status.version),
         };
         let facts = facts.unwrap_or_else(|| {
             let peers = members.iter().filter(|peer| peer.id != id);
@@ -87,25 +86,19 @@ impl Probe {
             size_bytes: bytes(status.db_size),
             // The Status RPC has the quota since etcd 3.6.
             quota_bytes: bytes(status.db_size_quota).or_else(|| bytes(self.metric("etcd_server_quota_backend_bytes")? as i64)),
-            is_repairing: self.report["storage"]["repairing"] == true,
             ..MemberFacts::default()
         }
     }
 
     fn link(&self, id: &str, peer: &str) -> Option<LinkFacts> {
-        let is_up = if let Some(links) = self.report["links"].as_array() {
-            links.iter().any(|link| link["id"] == peer && link["state"] == "up")
-        } else {
-            // Only Go etcd has the first metric. It omits the second for a peer that never connected.
-            self.metric("go_goroutines")?;
-            let active = self.metric(&format!(r#"etcd_network_active_peers{{Local="{id}",Remote="{peer}"}}"#));
-            // A frozen peer still counts as active, so the metric can only prove that a link is down.
-            if active.is_some_and(|count| count > 0.0) {
-                return None;
-            }
-            false
-        };
-        Some(LinkFacts { peer: peer.to_owned(), is_up, ..LinkFacts::default() })
+        // Only Go etcd has the first metric. It omits the second for a peer that never connected.
+        self.metric("go_goroutines")?;
+        let active = self.metric(&format!(r#"etcd_network_active_peers{{Local="{id}",Remote="{peer}"}}"#));
+        // A frozen peer still counts as active, so the metric can only prove that a link is down.
+        if active.is_some_and(|count| count > 0.0) {
+            return None;
+        }
+        Some(LinkFacts { peer: peer.to_owned(), is_up: false, ..LinkFacts::default() })
     }
 
     fn metric(&self, series: &str) -> Option<f64> {

@@ -1,7 +1,7 @@
 //! Carries [`Claim`]s on the election port, whose initial message has no room for one.
 //!
 //! Each notification has one in its [leading comment](super::priority). A frame with only a claim follows a request to connect
-//! back, where Java and earlier releases read no further, and tells a rejected server whom it has reached:
+//! back, where Java reads no further, and tells a rejected server whom it has reached:
 //!
 //! ```text
 //!   │ length: int │ "who!" │ claim │

@@ -1,6 +1,6 @@
 //! Sends and receives notifications over an established connection.
 
-use super::reports::ReportChannel;
+use super::reports::{self, ReportChannel};
 use super::{ElectionTransport, claims, node, peer_report, priority};
 use crate::membership::Memberships;
 use crate::net::socket::ClientOrPeerSocket;
@@ -78,6 +78,9 @@ async fn read(
 
         let permit = limit.reserve(frame.len()).await;
         if election.reports.receive(channel, &frame) {
+            if reports::is_outdated(&frame) {
+                election.warn_of_outdated_peer(sid);
+            }
             continue;
         }
         if let Err(error) = claims::verify(election, sid, stream, &frame, claims::is_claim(&frame)).await {
@@ -89,7 +92,8 @@ async fn read(
 
         // Skip malformed notifications, as Java does.
         let Ok(ReceivedNotification { notification, configuration, .. }) = notification(&frame) else { continue };
-        channel.set_supported(configuration.as_deref().is_some_and(priority::supports_reports));
+        let supports_reports = configuration.as_deref().is_some_and(priority::supports_reports);
+        channel.set_supported(supports_reports);
         let (announcement, membership) = priority::split(configuration.as_deref().unwrap_or_default());
         // Every notification repeats the membership, so decode and report it only when it changes.
         if sid >= 0 && last_membership != membership {
@@ -98,6 +102,12 @@ async fn read(
             if !memberships.is_empty() {
                 let is_quorate = Memberships::is_from_quorate(membership);
                 let accepts_clock_epochs = Memberships::accepts_clock_epochs(membership);
+                if is_quorate && !supports_reports {
+                    election.warn_of_outdated_peer(sid);
+                } else if is_quorate && !accepts_clock_epochs {
+                    // The peer runs 0.4.0 or an older release. Its report has the version.
+                    election.reports.request(node(sid).0);
+                }
                 election.inbox.put(PeerEvent::MembershipReport {
                     peer: node(sid),
                     memberships,

@@ -6,7 +6,7 @@ const PREFIX: &str = "#leaderPriority ";
 /// A further word in the comment, which announces support for [`super::reports`].
 const REPORTS: &str = "reports";
 
-/// The comment comes first, because earlier releases read trailing comments as a previous membership.
+/// The comment comes first, because trailing comments hold the previous memberships.
 pub(super) fn prepend(announcement: PriorityAnnouncement, claim: &str, membership: &[u8]) -> Vec<u8> {
     [format!("{PREFIX}{announcement} {REPORTS} {claim}\n").as_bytes(), membership].concat()
 }
@@ -41,8 +41,6 @@ mod tests {
         assert_eq!(split(&text), (Some(announcement), membership));
         assert_eq!(split(membership), (None, membership));
         assert!(supports_reports(&text) && !supports_reports(membership) && !supports_reports(b"#leaderPriority 50\n"));
-        // Earlier releases decode the whole text.
-        assert_eq!(Memberships::decode(&text), Memberships::decode(membership));
-        assert_eq!(Memberships::decode(&text).len(), 2);
+        assert_eq!(Memberships::decode(split(&text).1).len(), 2);
     }
 }

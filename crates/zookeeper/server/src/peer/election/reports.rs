@@ -52,10 +52,6 @@ impl ReportExchange {
         Some(channel.responses.subscribe())
     }
 
-    pub(crate) fn is_connected(&self, peer: u64) -> bool {
-        lock(&self.channels).get(&peer).is_some_and(|channel| channel.strong_count() > 0)
-    }
-
     /// Waits until a peer requests this server's report.
     pub(crate) async fn requested(&self) {
         self.requested.notified().await;
@@ -107,6 +103,13 @@ impl ReportChannel {
     }
 }
 
+/// Whether `frame` is the report of a release older than 0.4.0. Nothing else on the wire distinguishes 0.3.0 from 0.4.0.
+pub(super) fn is_outdated(frame: &[u8]) -> bool {
+    let report = frame.strip_prefix(RESPONSE).and_then(|json| serde_json::from_slice::<serde_json::Value>(json).ok());
+    let version = report.as_ref().and_then(|report| report["version"].as_str()).unwrap_or_default();
+    ["Quorate 0.1.", "Quorate 0.2.", "Quorate 0.3."].into_iter().any(|prefix| version.starts_with(prefix))
+}
+
 pub(super) fn frame(tag: &[u8], body: &[u8]) -> Bytes {
     [&((tag.len() + body.len()) as u32).to_be_bytes()[..], tag, body].concat().into()
 }
@@ -118,6 +121,17 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_report_from_before_0_4_0_is_outdated() {
+        for (version, expected) in [("0.1.0", true), ("0.2.0", true), ("0.3.0", true), ("0.4.0", false), ("0.10.0", false)] {
+            let response = format!(r#"rep!{{"version":"Quorate {version}","ports":{{}}}}"#);
+            assert_eq!(is_outdated(response.as_bytes()), expected, "{version}");
+        }
+        for other in ["rep?", "rep!", "rep!{}", "rep![]"] {
+            assert!(!is_outdated(other.as_bytes()), "{other}");
+        }
+    }
 
     #[test]
     fn peer_gets_one_request_at_a_time_and_only_if_it_supports_them() {
