@@ -92,14 +92,6 @@ fn reference_pages_are_up_to_date() {
     for (name, text) in &expected {
         assert!(found[name] == *text, "docs/reference/{name} is out of date; run `cargo xtask fix`");
     }
-    for (command, page) in [("flag-table", "etcd-flags.md"), ("key-table", "zookeeper-keys.md")] {
-        let output = Command::new(quorate_binary()).arg(command).output().expect("run quorate");
-        let table = String::from_utf8(output.stdout).expect("valid UTF-8");
-        assert!(
-            table.contains("| supported |") && found[page].ends_with(&table),
-            "{page} should end with the output of {command}"
-        );
-    }
 }
 
 #[test]

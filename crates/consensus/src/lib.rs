@@ -37,7 +37,6 @@ extern crate alloc;
 mod address_probe;
 mod detector;
 mod dir_ids;
-mod former_names;
 mod gather;
 mod input;
 mod log;
@@ -53,11 +52,6 @@ mod time;
 pub use address_probe::AddressProbeResult;
 pub use detector::{DetectorAction, FailureDetector, HostProbe, MonitoredLeader, ProbeOutcome, Suspicion};
 pub use dir_ids::{DirId, DirIdMismatch, DirIds};
-#[expect(deprecated)]
-pub use former_names::{
-    AddressProbe, Birth, BirthMismatch, Births, Chance, Difference, Home, How, Link, LongQuery, Note, Promise, Reader,
-    SessionNote, Tally, Wall,
-};
 pub use gather::{EntrySink, GatherBuffer};
 pub use input::{Input, LinkKind, LinkLoss, ReadId, SessionMessage, SideMessage};
 pub use log::{Entry, EntryKind, HardState, Position, Snapshot};

@@ -82,12 +82,6 @@ pub(crate) enum Command {
     },
     /// Print the version and the build details
     Version,
-    /// Print the table of etcd flags for docs/reference/
-    #[command(hide = true)]
-    FlagTable,
-    /// Print the table of zoo.cfg keys for docs/reference/
-    #[command(hide = true)]
-    KeyTable,
     /// Generate the man pages
     #[command(hide = true)]
     Manual {

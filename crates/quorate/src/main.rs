@@ -108,14 +108,6 @@ fn command(command: Command) -> ExitCode {
         Command::Bench { action: BenchCommand::Latency(options) } => bench::latency(&options),
         Command::Bench { action: BenchCommand::Fairness(options) } => bench::fairness(&options),
         Command::Version => version::print_verbose(),
-        Command::FlagTable => {
-            print!("{}", etcd_server::command::flag_table());
-            ExitCode::SUCCESS
-        }
-        Command::KeyTable => {
-            print!("{}", zookeeper_server::command::key_table());
-            ExitCode::SUCCESS
-        }
         Command::Manual { dir } => {
             exit_code(manual::write(&dir).map_err(|error| format!("cannot write {}: {error}", dir.display())))
         }

@@ -31,7 +31,7 @@ impl<S: StateMachine> Node<S> {
         Ok(Node(Arc::new(supervisor::start(options, machine).await?)))
     }
 
-    /// Replicates a command, and returns the result of [`StateMachine::apply`] once a majority has synced it to disk.
+    /// Replicates a command, and returns the result of [`StateMachine::try_apply`] once a majority has synced it to disk.
     ///
     /// A command that an election loses is submitted again, and is never applied twice. Under overload, the call waits.
     /// Concurrent writes are applied in any order.

@@ -17,20 +17,13 @@ pub trait StateMachine: Send + 'static {
     /// The result of a command or a query. It never leaves the process.
     type Response: Send + 'static;
 
-    /// Applies a committed command. Implement either this method or [`StateMachine::try_apply`].
+    /// Applies a committed command, with its index in the log. Indexes rise, and have gaps.
     ///
     /// Every member applies the same commands in the same order. The new state may depend only on the old state and the command.
-    fn apply(&mut self, _command: &[u8]) -> Self::Response {
-        panic!("the state machine implements neither apply nor try_apply")
-    }
-
-    /// Like [`StateMachine::apply`], with the command's index in the log. Indexes rise, and have gaps.
     ///
     /// An error stops this member, which gets the command again at its next start. Return one if another member might succeed: after
     /// an I/O error, or for a command of a newer version. A rejection that is the same on every member is a response instead.
-    fn try_apply(&mut self, _index: u64, command: &[u8]) -> Result<Self::Response, ApplyError> {
-        Ok(self.apply(command))
-    }
+    fn try_apply(&mut self, index: u64, command: &[u8]) -> Result<Self::Response, ApplyError>;
 
     /// For a state machine that persists itself: the index of the last command in its state, or 0 if it is empty. Store that index
     /// in the same transaction as the command's changes. `None` means that the state is empty at every start.
@@ -82,7 +75,9 @@ impl StateMachine for () {
     type Query = ();
     type Response = ();
 
-    fn apply(&mut self, _: &[u8]) {}
+    fn try_apply(&mut self, _: u64, _: &[u8]) -> Result<(), ApplyError> {
+        Ok(())
+    }
 
     fn query(&self, (): ()) {}
 

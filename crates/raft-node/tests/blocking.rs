@@ -1,7 +1,7 @@
 //! State machines that block, or are slow.
 
 use crate::cluster::{Cluster, block, soon, stable_leader, until};
-use raft_node::{Node, NodeError, Snapshot, StateMachine};
+use raft_node::{ApplyError, Node, NodeError, Snapshot, StateMachine};
 use std::io::{self, BufRead};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,9 +25,9 @@ impl StateMachine for RuntimeOwner {
     type Query = ();
     type Response = u8;
 
-    fn apply(&mut self, _: &[u8]) -> u8 {
+    fn try_apply(&mut self, _: u64, _: &[u8]) -> Result<u8, ApplyError> {
         self.count += 1;
-        self.query(())
+        Ok(self.query(()))
     }
 
     fn query(&self, (): ()) -> u8 {
@@ -52,9 +52,10 @@ impl StateMachine for Endless {
     type Query = ();
     type Response = ();
 
-    fn apply(&mut self, _: &[u8]) {
+    fn try_apply(&mut self, _: u64, _: &[u8]) -> Result<(), ApplyError> {
         self.0.fetch_add(1, Ordering::SeqCst);
         std::thread::sleep(Duration::from_millis(100));
+        Ok(())
     }
 
     fn query(&self, (): ()) {}
@@ -64,7 +65,7 @@ impl StateMachine for Endless {
         Snapshot::new(move |output| {
             loop {
                 output.write_all(b"row")?;
-                state.apply(&[]);
+                state.try_apply(0, &[]).unwrap();
             }
         })
     }
@@ -72,7 +73,7 @@ impl StateMachine for Endless {
     fn restore(&mut self, input: &mut dyn BufRead) -> io::Result<()> {
         loop {
             input.fill_buf()?;
-            self.apply(&[]);
+            self.try_apply(0, &[]).unwrap();
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A cluster whose state machine records every command.
 
-use raft_node::{Cause, Error, Node, NodeError, Options, Snapshot, StateMachine};
+use raft_node::{ApplyError, Cause, Error, Node, NodeError, Options, Snapshot, StateMachine};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 use std::net::{Ipv4Addr, TcpListener};
@@ -18,13 +18,13 @@ impl StateMachine for Lines {
     type Query = Box<dyn FnOnce() + Send>;
     type Response = Vec<String>;
 
-    fn apply(&mut self, command: &[u8]) -> Vec<String> {
+    fn try_apply(&mut self, _: u64, command: &[u8]) -> Result<Vec<String>, ApplyError> {
         let line = String::from_utf8(command.to_vec()).unwrap();
         if line == "slow" {
             std::thread::sleep(Duration::from_millis(100));
         }
         self.0.push(line.clone());
-        vec![line]
+        Ok(vec![line])
     }
 
     fn query(&self, hook: Self::Query) -> Vec<String> {

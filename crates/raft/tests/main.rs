@@ -6,7 +6,6 @@ mod check_quorum;
 mod cluster;
 mod divergence;
 mod flow;
-mod former_names;
 mod hostile;
 mod noise;
 mod paper;

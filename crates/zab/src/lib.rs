@@ -154,7 +154,6 @@ mod epoch_history;
 mod fallback;
 mod follow;
 mod forgotten;
-mod former_names;
 mod forward;
 mod heartbeat;
 mod history;
@@ -192,8 +191,6 @@ pub use decision::Decision;
 pub use ensemble::memberships::{Membership, ReconfigInfo, ReconfigSetup};
 pub use epoch_history::EpochHistory;
 pub use forgotten::PeerReport;
-#[expect(deprecated)]
-pub use former_names::{Believed, Beside, Dismissal, Downfall, ElectionEndReason, Leaving, Reconfiguration, Step, Sync};
 pub use lists::KeptVoters;
 pub use message::{Message, Notification, Packet, State};
 pub use observe::ObserverConfig;

@@ -7,7 +7,6 @@ mod election;
 mod empty_epoch;
 mod fallback;
 mod forgotten;
-mod former_names;
 mod fuzz;
 mod leader;
 mod learner;

@@ -110,10 +110,6 @@ pub enum FatalError {
     /// This server's settings do not match the ensemble's data.
     #[error("{0}")]
     Setting(String),
-    /// Never returned, because a reconfig moves the ports of the running server.
-    #[deprecated(note = "a reconfig no longer stops the server")]
-    #[error("a reconfig changed this server's addresses: restart it")]
-    AddressChanged,
     /// A server thread panicked. The panic message is on stderr.
     #[error("a server thread panicked")]
     Panicked,

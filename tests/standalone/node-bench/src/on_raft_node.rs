@@ -2,7 +2,7 @@
 
 use crate::service::{ELECTION_TIMEOUT, HEARTBEAT_INTERVAL, Peers, SNAPSHOT_ENTRIES, Service, Slots};
 use anyhow::Result;
-use raft_node::{Node, Options, Snapshot, StateMachine};
+use raft_node::{ApplyError, Node, Options, Snapshot, StateMachine};
 use std::io::{self, BufRead};
 use std::path::Path;
 
@@ -29,8 +29,9 @@ impl StateMachine for Slots {
     type Query = ();
     type Response = ();
 
-    fn apply(&mut self, command: &[u8]) {
+    fn try_apply(&mut self, _: u64, command: &[u8]) -> Result<(), ApplyError> {
         self.store(command);
+        Ok(())
     }
 
     fn query(&self, (): ()) {}
