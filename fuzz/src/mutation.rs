@@ -28,7 +28,7 @@ fn pick<'a, T>(rng: &mut Rng, items: &'a [T]) -> Option<&'a T> {
 }
 
 fn random_bytes(rng: &mut Rng, len_max: u64) -> Vec<u8> {
-    (0..=rng.below(len_max)).map(|_| rng.draw() as u8).collect()
+    (0..=rng.below(len_max)).map(|_| rng.next_u64() as u8).collect()
 }
 
 /// Returns a random offset in `0..=bytes.len()`.
@@ -55,7 +55,7 @@ fn mutate(rng: &mut Rng, bytes: &mut Vec<u8>, examples: &[Vec<u8>]) {
             ((at + 4).min(bytes.len()), number.to_vec())
         }
         5 => (end, bytes[at..end].iter().map(|byte| byte ^ (1 << rng.below(8))).collect()),
-        _ => (end, bytes[at..end].iter().map(|_| rng.draw() as u8).collect()),
+        _ => (end, bytes[at..end].iter().map(|_| rng.next_u64() as u8).collect()),
     };
     bytes.splice(at..end, new);
 }

@@ -31,7 +31,7 @@ fn write(log: &mut Log, ticket: u64, after: Position, term: u64) -> Position {
     let entry = Entry { position, kind: EntryKind::Command, data: Bytes::from(vec![ticket as u8; 40]) };
     let hard_state = HardState { epoch: term, committed: after.index.saturating_sub(2), ..HardState::default() };
     let append = Append { after, entries: vec![entry] };
-    log.write(&[Persist { ticket: Ticket(ticket), promise: Some(hard_state), append: Some(append) }]).expect("write log");
+    log.write(&[Persist { ticket: Ticket(ticket), hard_state: Some(hard_state), append: Some(append) }]).expect("write log");
     log.sync().expect("sync log");
     position
 }

@@ -47,7 +47,7 @@ pub fn inflict(member: usize, dir: &Path, eligible: Files, rng: &mut Rng) -> Dam
             }
             1 => ("zeros", 0, vec![0; block.len()]),
             2 if other != block => ("misplaced block", 0, other[..other.len().min(block.len())].to_vec()),
-            _ => ("random bytes", 0, block.iter().map(|_| rng.draw() as u8).collect()),
+            _ => ("random bytes", 0, block.iter().map(|_| rng.next_u64() as u8).collect()),
         };
         let offset = number * BLOCK + offset;
         file.write_all_at(&replacement, offset as u64).expect("damage file");

@@ -113,7 +113,7 @@ impl fmt::Display for Suspicion {
             f.write_str(", connection closed")?;
         }
         let failures = [(self.unanswered, "unanswered"), (self.refused, "refused")];
-        failures.iter().filter(|(count, _)| *count > 0).try_for_each(|(count, how)| write!(f, ", {count} probes {how}"))
+        failures.iter().filter(|(count, _)| *count > 0).try_for_each(|(count, cause)| write!(f, ", {count} probes {cause}"))
     }
 }
 

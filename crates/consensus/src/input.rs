@@ -36,7 +36,7 @@ pub enum Input<M> {
         /// The kind of link.
         link: LinkKind,
         /// The cause, as far as it is known.
-        how: LinkLoss,
+        cause: LinkLoss,
     },
 
     /// Proposes commands. Valid only while `next()` is `Some`; the commands get consecutive positions starting there.
@@ -105,8 +105,7 @@ pub enum Input<M> {
     },
 
     /// Sends a peer a message that is not part of log replication.
-    #[doc(alias = "SendSideMessage")]
-    Tell {
+    SendSideMessage {
         /// The receiver.
         to: NodeId,
         /// The message.

@@ -105,7 +105,7 @@ impl fmt::Debug for NodeId {
 ///   [`suspect_leader`](Self::suspect_leader).
 /// - Applying entries before the local fsync: [`enable_early_apply`](Self::enable_early_apply), [`durable`](Self::durable).
 /// - Retrying forwarded writes: [`binds_forwarded_writes`](Self::binds_forwarded_writes).
-/// - Lease and session expiry: [`is_sure`](Self::is_sure), [`keeps_sessions_alive`](Self::keeps_sessions_alive).
+/// - Lease and session expiry: [`is_role_confirmed`](Self::is_sure), [`keeps_sessions_alive`](Self::keeps_sessions_alive).
 /// - Running Zab: [`serving`](Self::serving), [`needs_backpressure`](Self::needs_backpressure),
 ///   [`set_backpressure`](Self::set_backpressure).
 pub trait Consensus {
@@ -177,8 +177,7 @@ pub trait Consensus {
 
     /// Whether this member's view of its role is reliable. After a long pause it is not, until the member has been in contact
     /// with its peers again. Nothing may be expired based on its clocks in the meantime.
-    #[doc(alias = "is_role_confirmed")]
-    fn is_sure(&self) -> bool {
+    fn is_role_confirmed(&self) -> bool {
         true
     }
 

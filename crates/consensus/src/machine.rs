@@ -28,17 +28,17 @@ use core::time::Duration;
 /// Override a group only for its feature. A wrapper around another state machine must forward these methods, too.
 ///
 /// - Membership changes: [`configuration`](Self::configuration).
-/// - Leader-only state: [`lead`](Self::lead), [`abandon`](Self::abandon).
-/// - Timers, such as lease expiry: [`deadline`](Self::deadline), [`due`](Self::due), [`tell_time`](Self::tell_time),
+/// - Leader-only state: [`lead`](Self::lead), [`on_step_down`](Self::abandon).
+/// - Timers, such as lease expiry: [`deadline`](Self::deadline), [`due`](Self::due), [`set_time`](Self::tell_time),
 ///   [`stalled`](Self::stalled).
 /// - Large snapshots: [`end_snapshot`](Self::end_snapshot), [`detached_snapshot`](Self::detached_snapshot).
 /// - Long-running commands: [`begin_apply`](Self::begin_apply), [`continue_apply`](Self::continue_apply).
-/// - Queries that modify member-local state: [`attend`](Self::attend).
-/// - Long-running queries: [`begin_attend`](Self::begin_attend), [`continue_attend`](Self::continue_attend),
-///   [`end_attend`](Self::end_attend).
-/// - Query scheduling under load: [`takes_turns`](Self::takes_turns), [`query_bytes`](Self::query_bytes),
+/// - Queries that modify member-local state: [`read_mut`](Self::attend).
+/// - Long-running queries: [`begin_read`](Self::begin_attend), [`continue_read`](Self::continue_attend),
+///   [`end_read`](Self::end_attend).
+/// - Query scheduling under load: [`is_queued`](Self::takes_turns), [`query_bytes`](Self::query_bytes),
 ///   [`response_weight`](Self::response_weight).
-/// - ZooKeeper's sessions: [`hear`](Self::hear), [`take_session_request`](Self::take_session_request),
+/// - ZooKeeper's sessions: [`on_session_message`](Self::hear), [`take_session_request`](Self::take_session_request),
 ///   [`session_timeouts`](Self::session_timeouts).
 pub trait StateMachine: Sized {
     /// A client's write request.
@@ -88,8 +88,7 @@ pub trait StateMachine: Sized {
 
     /// Called when leadership is lost. Discards commands that were prepared but not applied. Must be implemented if `prepare`
     /// or `lead` keeps state.
-    #[doc(alias = "on_step_down")]
-    fn abandon(&mut self) {}
+    fn on_step_down(&mut self) {}
 
     /// The time at which to call `due`. [`Instant::NEVER`] unless this member is the leader.
     fn deadline(&self) -> Instant {
@@ -103,8 +102,7 @@ pub trait StateMachine: Sized {
     }
 
     /// Reports the current time. Called before any other method for each event. The default ignores it.
-    #[doc(alias = "set_time")]
-    fn tell_time(&mut self, _now: Instant, _wall: WallTime) {}
+    fn set_time(&mut self, _now: Instant, _wall: WallTime) {}
 
     /// Reports how long this leader was paused and unable to receive client requests. Timers may be extended by that time.
     fn stalled(&mut self, _time: Duration) {}
@@ -143,30 +141,28 @@ pub trait StateMachine: Sized {
 
     /// Like [`StateMachine::read`], but may modify member-local state, such as an etcd lease timer. Must not modify replicated
     /// state.
-    #[doc(alias = "read_mut")]
-    fn attend(&mut self, query: Self::Query) -> Self::Response {
+    fn read_mut(&mut self, query: Self::Query) -> Self::Response {
         self.read(query)
     }
 
-    /// Incremental version of [`StateMachine::attend`]. If it returns `Err`, the caller interleaves
-    /// [`StateMachine::continue_attend`] with other work until the query completes. The response reflects the state at the start
+    /// Incremental version of [`StateMachine::read_mut`]. If it returns `Err`, the caller interleaves
+    /// [`StateMachine::continue_read`] with other work until the query completes. The response reflects the state at the start
     /// of the query.
-    fn begin_attend(&mut self, query: Self::Query) -> Result<Self::Response, LongQueryId> {
-        Ok(self.attend(query))
+    fn begin_read(&mut self, query: Self::Query) -> Result<Self::Response, LongQueryId> {
+        Ok(self.read_mut(query))
     }
 
     /// Continues a query in progress. Returns the response once it is complete.
-    fn continue_attend(&mut self, query: LongQueryId) -> Option<Self::Response> {
+    fn continue_read(&mut self, query: LongQueryId) -> Option<Self::Response> {
         unreachable!("continue_attend must be implemented to finish {query:?}")
     }
 
     /// Cancels a query in progress.
-    fn end_attend(&mut self, _query: LongQueryId) {}
+    fn end_read(&mut self, _query: LongQueryId) {}
 
     /// Whether the query is queued behind others under load. Return false only for cheap, time-sensitive queries with small
     /// responses.
-    #[doc(alias = "is_queued")]
-    fn takes_turns(_query: &Self::Query) -> bool {
+    fn is_queued(_query: &Self::Query) -> bool {
         true
     }
 
@@ -182,12 +178,11 @@ pub trait StateMachine: Sized {
 
     /// Handles a session update or query from a member, possibly the leader itself, and returns the reply. Leader only; unused by
     /// etcd.
-    #[doc(alias = "on_session_message")]
-    fn hear(&mut self, _now: Instant, _from: NodeId, _note: SessionMessage) -> Option<SessionMessage> {
+    fn on_session_message(&mut self, _now: Instant, _from: NodeId, _note: SessionMessage) -> Option<SessionMessage> {
         None
     }
 
-    /// Returns a request that the last call of `hear` caused. The leader queues it behind the writes that it has received, as if
+    /// Returns a request that the last call of `on_session_message` caused. The leader queues it behind the writes that it has received, as if
     /// that member had forwarded it, and drops it if its leadership ends first.
     fn take_session_request(&mut self) -> Option<Self::Request> {
         None

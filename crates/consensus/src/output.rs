@@ -82,8 +82,7 @@ pub enum Output<M, D> {
     },
 
     /// A peer sent a message that is not part of log replication.
-    #[doc(alias = "SideMessageReceived")]
-    Told {
+    SideMessageReceived {
         /// The sender.
         from: NodeId,
         /// The message.
@@ -109,8 +108,7 @@ pub struct Persist {
     /// Increases by one with each request.
     pub ticket: Ticket,
     /// The hard state, if it changed.
-    #[doc(alias = "hard_state")]
-    pub promise: Option<HardState>,
+    pub hard_state: Option<HardState>,
     /// The log update, if any.
     pub append: Option<Append>,
 }
@@ -202,7 +200,7 @@ pub enum Dropped {
     Proposal,
     /// The read with this id.
     Read(ReadId),
-    /// The last `Input::Tell`.
+    /// The last `Input::SendSideMessage`.
     Note,
     /// The pending leadership transfer.
     Transfer,

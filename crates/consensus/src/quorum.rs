@@ -37,8 +37,7 @@ pub enum VoteResult {
     /// Too many voters rejected for a quorum to be possible.
     Lost,
     /// The result is still pending.
-    #[doc(alias = "Pending")]
-    Open,
+    Pending,
 }
 
 impl Configuration {
@@ -92,7 +91,7 @@ impl Configuration {
         } else if !self.is_quorum(|id| votes.get(&id) != Some(&false)) {
             VoteResult::Lost
         } else {
-            VoteResult::Open
+            VoteResult::Pending
         }
     }
 
@@ -159,7 +158,7 @@ mod tests {
     fn vote_is_lost_once_quorum_is_impossible() {
         let four = of(4);
         let mut votes = BTreeMap::from([(NodeId(1), true), (NodeId(2), false)]);
-        assert_eq!(four.tally(&votes), VoteResult::Open);
+        assert_eq!(four.tally(&votes), VoteResult::Pending);
         votes.insert(NodeId(3), false);
         assert_eq!(four.tally(&votes), VoteResult::Lost);
         votes.insert(NodeId(3), true);
@@ -167,7 +166,7 @@ mod tests {
         assert_eq!(four.tally(&votes), VoteResult::Won);
         // Votes of non-members are ignored.
         let votes = BTreeMap::from([(NodeId(1), true), (NodeId(2), true), (NodeId(9), true)]);
-        assert_eq!(four.tally(&votes), VoteResult::Open);
+        assert_eq!(four.tally(&votes), VoteResult::Pending);
     }
 
     /// Three groups of three, as in ZooKeeper's own documentation.

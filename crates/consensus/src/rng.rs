@@ -15,8 +15,7 @@ impl Rng {
     }
 
     /// The next 64 random bits.
-    #[doc(alias = "next_u64")]
-    pub fn draw(&mut self) -> u64 {
+    pub fn next_u64(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -28,7 +27,7 @@ impl Rng {
     pub fn below(&mut self, bound: u64) -> u64 {
         assert!(bound > 0, "bound must be positive");
         // The high half of a 128-bit product is uniform to within bound / 2^64 (Lemire 2019).
-        ((u128::from(self.draw()) * u128::from(bound)) >> 64) as u64
+        ((u128::from(self.next_u64()) * u128::from(bound)) >> 64) as u64
     }
 
     /// A duration in `low..high`, or `low` if the range is empty.
@@ -47,7 +46,7 @@ impl Rng {
 
     /// Derives an independent generator, so that one component's draws do not affect another's sequence.
     pub fn fork(&mut self) -> Rng {
-        Rng(self.draw())
+        Rng(self.next_u64())
     }
 }
 
@@ -59,8 +58,8 @@ mod tests {
     fn matches_splitmix64_reference_values() {
         // Reference values of SplitMix64 for seed 0.
         let mut rng = Rng::new(0);
-        assert_eq!(rng.draw(), 0xe220_a839_7b1d_cdaf);
-        assert_eq!(rng.draw(), 0x6e78_9e6a_a1b9_65f4);
+        assert_eq!(rng.next_u64(), 0xe220_a839_7b1d_cdaf);
+        assert_eq!(rng.next_u64(), 0x6e78_9e6a_a1b9_65f4);
     }
 
     #[test]

@@ -141,7 +141,7 @@ impl<S: StateMachine> consensus::StateMachine for Machine<S> {
 
     fn lead(&mut self, _: Instant) {}
 
-    fn abandon(&mut self) {}
+    fn on_step_down(&mut self) {}
 
     fn deadline(&self) -> Instant {
         Instant::NEVER

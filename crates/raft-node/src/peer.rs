@@ -57,7 +57,7 @@ const INBOX_BYTES_MAX: usize = 64 << 20;
 pub(crate) enum PeerEvent {
     Received { from: NodeId, dir_id: Option<DirId>, message: Message, _permit: OwnedSemaphorePermit },
     Connected { peer: NodeId, process: u64, sends_reports: bool },
-    Disconnected { peer: NodeId, how: LinkLoss },
+    Disconnected { peer: NodeId, cause: LinkLoss },
     HostProbed(HostProbe, ProbeOutcome),
     SnapshotSent { to: NodeId, delivered: bool },
     SnapshotArrived { from: NodeId, term: u64, received: Box<ReceivedSnapshot> },

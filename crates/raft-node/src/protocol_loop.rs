@@ -238,10 +238,10 @@ impl ProtocolIo for ProtocolLoop {
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, true);
                 self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation: process });
             }
-            PeerEvent::Disconnected { peer, how } => {
+            PeerEvent::Disconnected { peer, cause } => {
                 self.protocol.consensus_mut().set_leader_eligible(peer, false);
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, false);
-                self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
+                self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, cause });
             }
             PeerEvent::HostProbed(probe, outcome) => self.protocol.on_host_probed(probe, outcome),
 
@@ -352,7 +352,7 @@ impl ProtocolIo for ProtocolLoop {
             }
             Diagnostic::Decision(decision) => {
                 recorder.record_decision(&decision);
-                if let Decision::Stood { why: raft::CampaignReason::Silence { leader, .. }, .. } = decision {
+                if let Decision::Campaigned { why: raft::CampaignReason::Silence { leader, .. }, .. } = decision {
                     self.contacts.on_leader_silent(now, leader);
                 }
             }

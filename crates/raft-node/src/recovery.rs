@@ -85,11 +85,11 @@ fn recovery_entries(roster: &mut Roster, survivor: u64, first: Position) -> Vec<
 fn commit(mut log: Log, survivor: NodeId, term: u64, entries: Vec<Entry>) -> Result<(), DiskError> {
     let hard_state = HardState { epoch: term, vote: Some(survivor), ..log.hard_state() };
     let append = Append { after: log.last(), entries };
-    log.write(&[Persist { ticket: Ticket::default(), promise: Some(hard_state), append: Some(append) }])?;
+    log.write(&[Persist { ticket: Ticket::default(), hard_state: Some(hard_state), append: Some(append) }])?;
     // The entries must be durable before they are marked as committed.
     log.sync()?;
 
     let hard_state = HardState { committed: log.last().index, ..hard_state };
-    log.write(&[Persist { ticket: Ticket::default(), promise: Some(hard_state), append: None }])?;
+    log.write(&[Persist { ticket: Ticket::default(), hard_state: Some(hard_state), append: None }])?;
     log.close()
 }

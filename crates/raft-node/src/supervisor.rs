@@ -231,7 +231,7 @@ pub(crate) fn assemble<S: StateMachine>(
     let RecoveredLogMetadata { hard_state, base, terms, last, lost, .. } = log.metadata();
     let applied = machine.applied();
     let configuration = machine.roster.configuration();
-    let recovered = raft::Recovered { promise: hard_state, base, terms, last, applied, configuration: configuration.clone() };
+    let recovered = raft::Recovered { hard_state, base, terms, last, applied, configuration: configuration.clone() };
     shared.term.store(hard_state.epoch, Ordering::Relaxed);
     shared.applied.store(applied.index, Ordering::Relaxed);
     shared.snapshot.store(applied.index, Ordering::Relaxed);

@@ -40,7 +40,7 @@ impl Cluster {
         let ids = [NodeId(1), NodeId(2), NodeId(3)];
         let member = |id: NodeId| {
             let recovered = Recovered {
-                promise: HardState::default(),
+                hard_state: HardState::default(),
                 base: Position::ZERO,
                 terms: Vec::new(),
                 last: 0,

@@ -105,7 +105,7 @@ impl Cluster {
             Output::Explain(decision) => self.log(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
             // This example never compacts the log, so it needs no snapshots. None of its inputs results in `ReadReady`, `Drop` or
-            // `Told`.
+            // `SideMessageReceived`.
             other => unreachable!("unexpected output {other:?}"),
         }
     }
@@ -131,7 +131,7 @@ impl Cluster {
         self.running.remove(&id);
         self.events.retain(|&(to, _)| to != id);
         for &peer in self.running.keys() {
-            self.events.push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Peer, how: LinkLoss::Refused }));
+            self.events.push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Peer, cause: LinkLoss::Refused }));
         }
     }
 
@@ -169,7 +169,7 @@ struct Disk {
 
 impl Disk {
     fn write(&mut self, persist: Persist) {
-        self.hard_state = persist.promise.unwrap_or(self.hard_state);
+        self.hard_state = persist.hard_state.unwrap_or(self.hard_state);
         if let Some(Append { after, entries }) = persist.append {
             self.log.truncate(after.index as usize);
             self.log.extend(entries);
@@ -186,7 +186,7 @@ impl Disk {
         let runs = self.log.chunk_by(|one, next| one.position.epoch == next.position.epoch);
         let terms = runs.map(|run| (run[0].position.index, run[0].position.epoch)).collect();
         let configuration = Configuration::of(MEMBERS);
-        Recovered { promise: self.hard_state, terms, last: self.log.len() as u64, configuration, ..Recovered::default() }
+        Recovered { hard_state: self.hard_state, terms, last: self.log.len() as u64, configuration, ..Recovered::default() }
     }
 }
 

@@ -29,7 +29,7 @@ impl Follower<'_> {
             return;
         }
         if let Err(what) = validate_entries(previous, &entries, self.ctx.term()) {
-            return self.ctx.explain(Decision::Nonsense { from: leader, what });
+            return self.ctx.explain(Decision::ProtocolViolation { from: leader, what });
         }
 
         if previous.index < self.log.committed() {
@@ -51,7 +51,8 @@ impl Follower<'_> {
         // The leader may rely on an acknowledgement that this member has forgotten, and the log may have older entries instead.
         let may_conflict = self.recovery.abstains() && self.log.term_at(commit) != Some(self.ctx.term());
         if commit > self.log.last().index {
-            self.ctx.explain(Decision::Nonsense { from: leader, what: "commit index is beyond the end of the local log" });
+            self.ctx
+                .explain(Decision::ProtocolViolation { from: leader, what: "commit index is beyond the end of the local log" });
         } else if !self.snapshots.is_installing() && !may_conflict {
             self.log.commit_to(commit);
         }
@@ -70,7 +71,7 @@ impl Follower<'_> {
         let members = self.ctx.members();
         let is_member = members.is_voter(leader) || members.all().learners.contains(&leader);
         if self.ctx.config().notifies_stale_leaders() || !is_member || self.recovery.lost_bound().is_some() {
-            self.ctx.explain(Decision::ToldOfTerm { leader, theirs: leader_term, mine: self.ctx.term() });
+            self.ctx.explain(Decision::StaleLeader { leader, theirs: leader_term, mine: self.ctx.term() });
             self.ctx.send(leader, Body::Appended { upto: 0 });
         }
     }
@@ -103,7 +104,7 @@ impl Follower<'_> {
     pub(crate) fn reject_append(&mut self, leader: NodeId, previous: Position) {
         // The latest entry that may match: no later than `previous`, and of no higher term (end of §5.3).
         let hint = self.log.find_conflict_by_term(previous.index.min(self.log.last().index), previous.epoch);
-        self.ctx.explain(Decision::RefusedAppend { leader, previous, hint });
+        self.ctx.explain(Decision::RejectedAppend { leader, previous, hint });
         self.ctx.send(leader, Body::Refused { previous: previous.index, hint });
     }
 }

@@ -69,7 +69,8 @@ impl QuorumMonitor {
 
         let lasted = now.since(self.last_quorum_contact(ctx, replication)?);
         let timeout = self.quorum_timeout(ctx);
-        let is_active = |progress: &Progress| progress.last_contact().is_some_and(|heard| now.since(heard) <= timeout);
+        let is_active =
+            |progress: &Progress| progress.last_contact().is_some_and(|last_contact| now.since(last_contact) <= timeout);
         Some(quorum_lost(ctx, replication, lasted, is_active))
     }
 
@@ -201,6 +202,6 @@ fn quorum_lost(
     is_active: impl Fn(&Progress) -> bool,
 ) -> StepDownReason {
     let others = replication.followers().filter(|&(id, progress)| ctx.members().is_voter(id) && is_active(progress));
-    let heard = usize::from(ctx.is_voter()) + others.count();
-    StepDownReason::QuorumLost { heard, of: ctx.members().voters().len(), lasted }
+    let active = usize::from(ctx.is_voter()) + others.count();
+    StepDownReason::QuorumLost { active, of: ctx.members().voters().len(), lasted }
 }

@@ -53,8 +53,7 @@ pub struct Config {
     /// MiB after each write. (etcd keeps at least 5000 entries, of any size.)
     pub cache_bytes_max: usize,
     /// Time to retain the log after a follower has installed a snapshot, so that it can catch up. etcd: 30 s from the delivery.
-    #[doc(alias = "catch_up_timeout")]
-    pub catching_up: Duration,
+    pub catch_up_timeout: Duration,
     /// Maximum bytes of uncommitted proposals. At this limit `next()` is `None`.
     pub uncommitted_bytes_max: usize,
     /// Maximum entry bytes per `Output::Apply`. A larger entry is applied alone.
@@ -81,7 +80,7 @@ impl Config {
             inflight_messages_max: 512,
             inflight_bytes_max: 8 << 20,
             cache_bytes_max: 8 << 20,
-            catching_up: Duration::from_secs(30),
+            catch_up_timeout: Duration::from_secs(30),
             uncommitted_bytes_max: 64 << 20,
             apply_bytes_max: 1 << 20,
         }
@@ -92,8 +91,7 @@ impl Config {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Recovered {
     /// The last persisted hard state.
-    #[doc(alias = "hard_state")]
-    pub promise: HardState,
+    pub hard_state: HardState,
     /// The position just before the log's first entry: [`Position::ZERO`], or the last compacted entry.
     pub base: Position,
     /// The terms of the entries after `base`, as runs of entries with the same term: (index of the run's first entry, term). Both numbers

@@ -97,7 +97,7 @@ impl Raft {
     }
 
     /// Declares whether this member's disk is low on space. If it is not, a leader retains its log for as long as a connected
-    /// follower takes to install a snapshot. Otherwise it does so only for [`Config::catching_up`](crate::Config::catching_up).
+    /// follower takes to install a snapshot. Otherwise it does so only for [`Config::catch_up_timeout`](crate::Config::catching_up).
     pub fn set_disk_low(&mut self, is_low: bool) {
         self.peers.is_disk_low = is_low;
     }

@@ -11,21 +11,18 @@ use core::time::Duration;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decision {
     /// This member started a campaign by requesting pre-votes or votes.
-    #[doc(alias = "Campaigned")]
-    Stood {
+    Campaigned {
         /// Pre-votes or votes.
-        ballot: VoteKind,
+        kind: VoteKind,
         /// The term in which this member would lead.
         term: u64,
         /// The reason for campaigning.
         why: CampaignReason,
     },
     /// A campaign was due, but this member is ineligible.
-    #[doc(alias = "CampaignSkipped")]
-    DidNotStand(Ineligibility),
+    CampaignSkipped(Ineligibility),
     /// This member withdrew in favor of another pre-candidate, to avoid a split vote.
-    #[doc(alias = "Withdrew")]
-    StoodBack {
+    Withdrew {
         /// The other pre-candidate.
         before: NodeId,
         /// The last entry of that pre-candidate's log.
@@ -48,7 +45,7 @@ pub enum Decision {
     /// This member received too many rejections to win.
     Lost {
         /// Pre-votes or votes.
-        ballot: VoteKind,
+        kind: VoteKind,
         /// The term in which this member would have led.
         term: u64,
         /// The number of rejections.
@@ -61,16 +58,16 @@ pub enum Decision {
         /// The candidate.
         candidate: NodeId,
         /// Pre-vote or vote.
-        ballot: VoteKind,
+        kind: VoteKind,
         /// The term in which the candidate would lead.
         term: u64,
     },
     /// This member rejected or ignored a pre-vote or vote request.
-    RefusedVote {
+    RejectedVote {
         /// The candidate.
         candidate: NodeId,
         /// Pre-vote or vote.
-        ballot: VoteKind,
+        kind: VoteKind,
         /// The term in which the candidate would lead.
         term: u64,
         /// The reason for the rejection.
@@ -78,8 +75,7 @@ pub enum Decision {
     },
     /// This member deferred a pre-vote request because of leader contact within the election timeout. It responds when that lease
     /// expires or the leader's address refuses connections.
-    #[doc(alias = "PreVoteDeferred")]
-    KeptWaiting {
+    PreVoteDeferred {
         /// The waiting candidate.
         candidate: NodeId,
         /// The leader that holds the lease.
@@ -102,22 +98,19 @@ pub enum Decision {
         because: StepDownReason,
     },
     /// This leader is trying to transfer leadership to a more suitable member.
-    #[doc(alias = "LeadershipTransfer")]
-    HandsOver {
+    LeadershipTransfer {
         /// The reason for the transfer.
         because: StepDownReason,
     },
     /// This member detected from an overdue timer that its process was paused. It waits for the next heartbeat before it treats
     /// peers as failed.
-    #[doc(alias = "Paused")]
-    WasAway {
+    Paused {
         /// The time by which the timer was overdue.
         lasted: Duration,
     },
     /// This member sent its higher term to a stale leader. This unblocks a candidate that could neither win nor follow (etcd PR
     /// #5468).
-    #[doc(alias = "StaleLeader")]
-    ToldOfTerm {
+    StaleLeader {
         /// The stale leader.
         leader: NodeId,
         /// The stale leader's term.
@@ -126,7 +119,7 @@ pub enum Decision {
         mine: u64,
     },
     /// This member rejected an append because its log lacks the preceding entry.
-    RefusedAppend {
+    RejectedAppend {
         /// The leader that sent the append.
         leader: NodeId,
         /// The entry just before the new ones, in the leader's log.
@@ -135,8 +128,7 @@ pub enum Decision {
         hint: Position,
     },
     /// This member ignored an invalid message.
-    #[doc(alias = "ProtocolViolation")]
-    Nonsense {
+    ProtocolViolation {
         /// The sender.
         from: NodeId,
         /// A description of the problem.
@@ -168,7 +160,7 @@ pub enum Decision {
         base: u64,
     },
     /// This member rejected a received snapshot.
-    RefusedSnapshot {
+    RejectedSnapshot {
         /// The sender.
         from: NodeId,
         /// The index of the last entry that the snapshot covers.
@@ -221,8 +213,7 @@ pub enum Decision {
         old: BTreeSet<NodeId>,
     },
     /// A non-leader shared its commit position because no leader could be elected.
-    #[doc(alias = "CommitReceived")]
-    HeardOfCommit {
+    CommitReceived {
         /// The sender.
         from: NodeId,
         /// The last entry that the sender knows to be committed.
@@ -330,8 +321,7 @@ pub enum VoteRejection {
     /// The voter is the leader.
     Leads,
     /// The voter may have granted a lease before it restarted. With lease reads, it waits an election timeout before voting.
-    #[doc(alias = "LeaseBeforeRestart")]
-    PromisedBefore {
+    LeaseBeforeRestart {
         /// The remaining wait.
         left: Duration,
     },
@@ -358,7 +348,7 @@ pub enum VoteRejection {
         mine: u64,
     },
     /// The voter is also campaigning, with an equal log and a higher id.
-    StandsItself,
+    IsCandidate,
     /// The voter's disk may have lost votes, and no leader has confirmed a commit index to it yet.
     Abstains,
     /// The candidate's log lacks an entry that a peer has reported as committed.
@@ -369,18 +359,18 @@ pub enum VoteRejection {
 }
 
 impl VoteRejection {
-    /// Preferred name of [`Self::StandsItself`].
-    pub const ALSO_CAMPAIGNING: Self = Self::StandsItself;
+    /// Preferred name of [`Self::IsCandidate`].
+    pub const ALSO_CAMPAIGNING: Self = Self::IsCandidate;
 }
 
 /// The reason why a leader stepped down.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum StepDownReason {
     /// The leader had no contact with a quorum for more than an election timeout. Or a quorum has stopped responding to either
-    /// appends or heartbeats; [`Decision::HandsOver`] then precedes the decision to step down.
+    /// appends or heartbeats; [`Decision::LeadershipTransfer`] then precedes the decision to step down.
     QuorumLost {
         /// The number of recently active voters, including the leader.
-        heard: usize,
+        active: usize,
         /// The number of voters.
         of: usize,
         /// Time since the last contact with a quorum.
@@ -406,48 +396,48 @@ pub enum StepDownReason {
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Decision::Stood { ballot: VoteKind::Pre, term, why } => write!(f, "started a pre-vote for term {term}: {why}"),
-            Decision::Stood { ballot: VoteKind::Real, term, why } => write!(f, "started an election in term {term}: {why}"),
-            Decision::DidNotStand(reason) => write!(f, "cannot campaign: {reason}"),
-            Decision::StoodBack { before, asked_first: true, .. } => {
+            Decision::Campaigned { kind: VoteKind::Pre, term, why } => write!(f, "started a pre-vote for term {term}: {why}"),
+            Decision::Campaigned { kind: VoteKind::Real, term, why } => write!(f, "started an election in term {term}: {why}"),
+            Decision::CampaignSkipped(reason) => write!(f, "cannot campaign: {reason}"),
+            Decision::Withdrew { before, asked_first: true, .. } => {
                 write!(f, "withdrew in favor of {before}, which campaigned first")
             }
-            Decision::StoodBack { before, theirs, mine, asked_first: false } => {
+            Decision::Withdrew { before, theirs, mine, asked_first: false } => {
                 write!(f, "withdrew in favor of {before}: its log ends at {theirs}, the local log at {mine}")?;
                 if theirs == mine { f.write_str(", and its id is higher") } else { Ok(()) }
             }
             Decision::Won { term, votes, of } => write!(f, "won the election of term {term}: {votes} of {of} votes"),
-            Decision::Lost { ballot, term, against, of } => {
-                write!(f, "lost the {ballot} of term {term}: {against} of {of} voters rejected it")
+            Decision::Lost { kind, term, against, of } => {
+                write!(f, "lost the {kind} of term {term}: {against} of {of} voters rejected it")
             }
-            Decision::Voted { candidate, ballot: VoteKind::Pre, term } => {
+            Decision::Voted { candidate, kind: VoteKind::Pre, term } => {
                 write!(f, "granted a pre-vote to {candidate} for term {term}")
             }
-            Decision::Voted { candidate, ballot: VoteKind::Real, term } => write!(f, "voted for {candidate} in term {term}"),
-            Decision::RefusedVote { candidate, ballot, term, because } => {
-                write!(f, "rejected the {ballot} request of {candidate} for term {term}: {because}")
+            Decision::Voted { candidate, kind: VoteKind::Real, term } => write!(f, "voted for {candidate} in term {term}"),
+            Decision::RejectedVote { candidate, kind, term, because } => {
+                write!(f, "rejected the {kind} request of {candidate} for term {term}: {because}")
             }
-            Decision::KeptWaiting { candidate, leader, left } => {
+            Decision::PreVoteDeferred { candidate, leader, left } => {
                 write!(f, "deferred the request of {candidate}: lease of {leader} has {} left", DisplayDuration(*left))
             }
-            Decision::HandsOver { because: StepDownReason::QuorumLost { heard, of, lasted } } => write!(
+            Decision::LeadershipTransfer { because: StepDownReason::QuorumLost { active, of, lasted } } => write!(
                 f,
-                "transferring leadership: only {heard} of {of} voters responded to both appends and heartbeats in the last {}",
+                "transferring leadership: only {active} of {of} voters responded to both appends and heartbeats in the last {}",
                 DisplayDuration(*lasted)
             ),
-            Decision::HandsOver { because } => write!(f, "transferring leadership: {because}"),
-            Decision::WasAway { lasted } => {
+            Decision::LeadershipTransfer { because } => write!(f, "transferring leadership: {because}"),
+            Decision::Paused { lasted } => {
                 write!(f, "paused for at least {}: waiting for the next heartbeat", DisplayDuration(*lasted))
             }
             Decision::AdoptedTerm { term, from } => write!(f, "adopted term {term} from {from}"),
             Decision::SteppedDown { term, because } => write!(f, "stepped down in term {term}: {because}"),
-            Decision::ToldOfTerm { leader, theirs, mine } => {
+            Decision::StaleLeader { leader, theirs, mine } => {
                 write!(f, "reported term {mine} to {leader}, the stale leader of term {theirs}")
             }
-            Decision::RefusedAppend { leader, previous, hint } => {
+            Decision::RejectedAppend { leader, previous, hint } => {
                 write!(f, "rejected an append from {leader}: no entry {previous}; the logs may match up to {hint}")
             }
-            Decision::Nonsense { from, what } => write!(f, "ignored a message from {from}: {what}"),
+            Decision::ProtocolViolation { from, what } => write!(f, "ignored a message from {from}: {what}"),
             Decision::ContradictsCommitted { from, entry, committed } => {
                 write!(f, "diverged: entry {entry} of leader {from} conflicts with the local log (commit index {committed})")
             }
@@ -457,7 +447,7 @@ impl fmt::Display for Decision {
             Decision::SendsSnapshot { to, needs, base } => {
                 write!(f, "sending a snapshot to {to}, which needs entry {needs}: the log is compacted up to index {base}")
             }
-            Decision::RefusedSnapshot { from, index, committed } => {
+            Decision::RejectedSnapshot { from, index, committed } => {
                 write!(f, "rejected a snapshot from {from} at index {index}: the local commit index is {committed}")
             }
             Decision::Transfers { to, matched, last } => {
@@ -485,7 +475,7 @@ impl fmt::Display for Decision {
                 }
                 Ok(())
             }
-            Decision::HeardOfCommit { from, entry } => write!(f, "learned from {from} that entry {entry} is committed"),
+            Decision::CommitReceived { from, entry } => write!(f, "learned from {from} that entry {entry} is committed"),
             Decision::ChangeWaits { entry, applied } => {
                 write!(f, "rejecting membership changes until entry {entry} is applied (applied index {applied})")
             }
@@ -538,7 +528,7 @@ impl fmt::Display for VoteRejection {
         match self {
             VoteRejection::Lease { leader, left } => write!(f, "lease of {leader} has {} left", DisplayDuration(*left)),
             VoteRejection::Leads => f.write_str("this member is the leader"),
-            VoteRejection::PromisedBefore { left } => {
+            VoteRejection::LeaseBeforeRestart { left } => {
                 write!(f, "a previously granted lease may have {} left", DisplayDuration(*left))
             }
             VoteRejection::LogBehind { theirs, mine } => {
@@ -559,8 +549,8 @@ impl fmt::Display for VoteRejection {
 impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            StepDownReason::QuorumLost { heard, of, lasted } => {
-                write!(f, "only {heard} of {of} voters active in the last {}", DisplayDuration(*lasted))
+            StepDownReason::QuorumLost { active, of, lasted } => {
+                write!(f, "only {active} of {of} voters active in the last {}", DisplayDuration(*lasted))
             }
             StepDownReason::DiskStuck { lasted } => write!(f, "WAL write pending for {}", DisplayDuration(*lasted)),
             StepDownReason::NotAVoter => f.write_str("no longer a voter"),
@@ -600,15 +590,15 @@ mod tests {
 
     #[test]
     fn display_formats_decisions() {
-        let campaigned = Decision::Stood {
-            ballot: VoteKind::Pre,
+        let campaigned = Decision::Campaigned {
+            kind: VoteKind::Pre,
             term: 5,
             why: CampaignReason::Silence { leader: NodeId(3), lasted: Duration::from_millis(1_249) },
         };
         assert_eq!(campaigned.to_string(), "started a pre-vote for term 5: no heartbeat from 3 for 1.2 s");
-        let rejected = Decision::RefusedVote {
+        let rejected = Decision::RejectedVote {
             candidate: NodeId(2),
-            ballot: VoteKind::Real,
+            kind: VoteKind::Real,
             term: 6,
             because: VoteRejection::LogBehind { theirs: Position::new(4, 17), mine: Position::new(5, 3) },
         };
@@ -618,7 +608,7 @@ mod tests {
         );
         let stepped_down = Decision::SteppedDown {
             term: 5,
-            because: StepDownReason::QuorumLost { heard: 1, of: 3, lasted: Duration::from_millis(1_000) },
+            because: StepDownReason::QuorumLost { active: 1, of: 3, lasted: Duration::from_millis(1_000) },
         };
         assert_eq!(stepped_down.to_string(), "stepped down in term 5: only 1 of 3 voters active in the last 1.0 s");
         let voters = |ids: [u64; 2]| Configuration::of(ids.map(NodeId));

@@ -263,7 +263,7 @@ impl PersistTracker {
         let bytes = append.iter().flat_map(|append| &append.entries).map(entry_size).sum();
         self.pending_bytes += bytes;
         self.pending.push_back(PendingWrite { ticket, since: now, quorum_acked_at: None, upto, bytes, committed });
-        Some(Persist { ticket, promise: changed.then_some(hard_state), append })
+        Some(Persist { ticket, hard_state: changed.then_some(hard_state), append })
     }
 
     /// Marks the writes up to `ticket` as durable, and returns the released messages in their original order.
@@ -410,8 +410,8 @@ mod tests {
         let hard_state = |committed| HardState { epoch: 1, committed, ..HardState::default() };
         assert_eq!(disk.flush(Instant::ZERO, hard_state(4)), None, "the commit index alone causes no write");
         disk.on_append(append(5, &[1]), false);
-        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)).unwrap().promise, Some(hard_state(4)));
+        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)).unwrap().hard_state, Some(hard_state(4)));
         disk.on_append(append(6, &[1]), false);
-        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)).unwrap().promise, None);
+        assert_eq!(disk.flush(Instant::ZERO, hard_state(4)).unwrap().hard_state, None);
     }
 }

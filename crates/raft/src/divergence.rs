@@ -63,7 +63,7 @@ impl Raft {
             // The leader then probes backwards, to the first conflict.
             self.as_follower().reject_append(leader, previous);
         } else {
-            self.ctx.explain(Decision::Nonsense { from: leader, what: "append conflicts with a committed entry" });
+            self.ctx.explain(Decision::ProtocolViolation { from: leader, what: "append conflicts with a committed entry" });
         }
         false
     }

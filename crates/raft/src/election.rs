@@ -112,7 +112,7 @@ impl Raft {
         let election_at = self.random_election_deadline();
         let responses = BTreeMap::from([(self.id(), true)]);
         self.role = Role::PreCandidate(PreCandidacy { since: self.ctx.now(), responses, election_at });
-        self.ctx.explain(Decision::Stood { ballot: VoteKind::Pre, term: self.term() + 1, why: reason });
+        self.ctx.explain(Decision::Campaigned { kind: VoteKind::Pre, term: self.term() + 1, why: reason });
 
         for peer in self.ctx.other_voters() {
             self.request_vote(peer);
@@ -131,7 +131,7 @@ impl Raft {
         let own_vote = self.ctx.disk.hard_state_ticket();
         self.role =
             Role::Candidate(Candidacy { responses: BTreeMap::new(), own_vote, transfer, is_outranked: false, election_at });
-        self.ctx.explain(Decision::Stood { ballot: VoteKind::Real, term: self.term(), why: reason });
+        self.ctx.explain(Decision::Campaigned { kind: VoteKind::Real, term: self.term(), why: reason });
 
         for peer in self.ctx.other_voters() {
             self.request_vote(peer);
@@ -150,7 +150,7 @@ impl Raft {
     /// Defers a campaign until the pending change is applied. The campaign is dropped if a leader emerges first.
     pub(crate) fn defer_campaign(&mut self, reason: CampaignReason, transfer: bool) {
         let ineligibility = Ineligibility::ChangeNotApplied { committed: self.log.committed(), applied: self.applied() };
-        self.ctx.explain(Decision::DidNotStand(ineligibility));
+        self.ctx.explain(Decision::CampaignSkipped(ineligibility));
         if !transfer {
             self.become_follower(None);
         }
@@ -186,7 +186,7 @@ impl Raft {
         } else {
             return true;
         };
-        self.ctx.explain(Decision::DidNotStand(reason));
+        self.ctx.explain(Decision::CampaignSkipped(reason));
         false
     }
 
@@ -254,11 +254,11 @@ impl Raft {
     pub(crate) fn on_timeout_now(&mut self, leader: NodeId) {
         if !matches!(&self.role, Role::Follower(following) if following.leader == Some(leader)) {
             let what = "TimeoutNow from a member that is not the current leader";
-            return self.ctx.explain(Decision::Nonsense { from: leader, what });
+            return self.ctx.explain(Decision::ProtocolViolation { from: leader, what });
         }
 
         if !self.recovery.is_promotable(&self.ctx) {
-            self.ctx.explain(Decision::DidNotStand(Ineligibility::NotAVoter));
+            self.ctx.explain(Decision::CampaignSkipped(Ineligibility::NotAVoter));
         } else if has_unapplied_change(&self.log, &self.applier) {
             self.defer_campaign(CampaignReason::Transfer { leader }, true);
         } else if self.check_eligibility() {
@@ -363,7 +363,7 @@ impl Raft {
         let required_commit = self.reports.required_commit(self.ctx.now());
 
         match (members.tally(&responses), kind) {
-            (VoteResult::Open, _) => {
+            (VoteResult::Pending, _) => {
                 if matches!(&self.role, Role::Candidate(candidacy) if self.rivals.should_retry(&self.ctx, &self.log, candidacy)) {
                     self.campaign(CampaignReason::Undecided);
                 }
@@ -371,7 +371,7 @@ impl Raft {
 
             // Only voters that have forgotten the entry can elect this log: see `forgetting`.
             (VoteResult::Won, _) if self.log.last() < required_commit => {
-                self.ctx.explain(Decision::DidNotStand(Ineligibility::LacksCommitted { entry: required_commit }));
+                self.ctx.explain(Decision::CampaignSkipped(Ineligibility::LacksCommitted { entry: required_commit }));
                 self.become_follower(None);
             }
 
@@ -386,7 +386,7 @@ impl Raft {
             }
 
             (VoteResult::Lost, _) => {
-                self.ctx.explain(Decision::Lost { ballot: kind, term, against, of });
+                self.ctx.explain(Decision::Lost { kind, term, against, of });
                 self.become_follower(None);
             }
         }
@@ -412,7 +412,7 @@ impl Raft {
             if request.kind == VoteKind::Real {
                 self.adopt_term(request.term, request.candidate);
             }
-        } else if let Some(because @ VoteRejection::PromisedBefore { .. }) = self.lease.rejection(&self.ctx, &self.role)
+        } else if let Some(because @ VoteRejection::LeaseBeforeRestart { .. }) = self.lease.rejection(&self.ctx, &self.role)
             && self.vote().is_none()
             && !bypasses_lease
         {

@@ -259,7 +259,7 @@ impl Raft {
 impl Raft {
     pub(crate) fn on_report(&mut self, from: NodeId, context: &[u8]) {
         let Some(report) = Report::decode(context).filter(|_| self.reports.is_enabled) else {
-            return self.ctx.explain(Decision::Nonsense { from, what: "missing term" });
+            return self.ctx.explain(Decision::ProtocolViolation { from, what: "missing term" });
         };
 
         // The positions of another history say nothing about this one.

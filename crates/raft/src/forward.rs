@@ -62,6 +62,6 @@ impl Forwarder {
 /// by a former leader.
 pub(crate) fn on_forwarded(ctx: &mut Context, role: &Role, from: NodeId, term: u64, proposals: Vec<(EntryKind, Bytes)>) {
     if term == 0 || term == ctx.term() && role.is_leader() {
-        ctx.emit(Output::Told { from, note: SideMessage::Request(proposals) });
+        ctx.emit(Output::SideMessageReceived { from, note: SideMessage::Request(proposals) });
     }
 }

@@ -58,7 +58,7 @@ impl Leader<'_> {
     pub(crate) fn on_appended(&mut self, from: NodeId, upto: u64) {
         if upto > self.log.last().index {
             let what = "acknowledged index is beyond the end of the leader's log";
-            return self.ctx.explain(Decision::Nonsense { from, what });
+            return self.ctx.explain(Decision::ProtocolViolation { from, what });
         }
 
         self.record_response(from, RequestKind::Append);
@@ -199,7 +199,7 @@ impl Leader<'_> {
         }
         let LeaderState { quorum, replication, .. } = &*self.state;
         let because = quorum.check_responses(self.ctx, replication, self.log, self.applier, self.recovery)?;
-        self.ctx.explain(Decision::HandsOver { because });
+        self.ctx.explain(Decision::LeadershipTransfer { because });
 
         // The followers hold a lease, which only a transfer bypasses. The target cannot be brought up to date first (thesis §3.10),
         // so it may lose the election.
@@ -220,7 +220,7 @@ impl Leader<'_> {
         let because = StepDownReason::NotAVoter;
         let Some(to) = self.best_successor() else { return Some(because) };
         if !mem::replace(&mut self.state.is_resigning, true) {
-            self.ctx.explain(Decision::HandsOver { because });
+            self.ctx.explain(Decision::LeadershipTransfer { because });
         }
         self.transfer(Some(to), false);
         None
@@ -236,7 +236,7 @@ impl Leader<'_> {
 
         // Each stalled write gets one transfer attempt.
         if self.state.stalled_write_index.replace(oldest.upto) != Some(oldest.upto) {
-            self.ctx.explain(Decision::HandsOver { because });
+            self.ctx.explain(Decision::LeadershipTransfer { because });
             if let Some(to) = self.best_successor() {
                 self.transfer(Some(to), false);
             }

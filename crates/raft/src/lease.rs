@@ -72,7 +72,7 @@ impl VoteLease {
             let left = self.until.since(ctx.now());
             return Some(match leader_lease {
                 Some((leader, _)) => VoteRejection::Lease { leader, left },
-                None => VoteRejection::PromisedBefore { left },
+                None => VoteRejection::LeaseBeforeRestart { left },
             });
         }
 

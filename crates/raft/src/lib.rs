@@ -244,14 +244,14 @@ impl Raft {
     ///
     /// If `recovered` is inconsistent: `base <= applied <= last` must hold, and `terms` must cover the log.
     pub fn new(config: Config, recovered: Recovered, seed: u64, now: Instant) -> Raft {
-        let Recovered { promise: hard_state, base, terms, last, applied, configuration } = recovered;
+        let Recovered { hard_state, base, terms, last, applied, configuration } = recovered;
         assert!(
             base.index <= applied.index && applied.index <= last,
             "log {base}..={last} does not contain the applied position {applied}"
         );
 
         let mut rng = Rng::new(seed);
-        let reads = LocalReads::new(config.id, rng.draw());
+        let reads = LocalReads::new(config.id, rng.next_u64());
         let ctx = Context::new(config, rng, now, hard_state, Members::Simple(configuration.clone()), last);
         let committed = hard_state.committed.max(applied.index).min(last);
 
@@ -262,7 +262,7 @@ impl Raft {
             applier: Applier::new(applied.index),
             snapshots: Snapshots::new(Snapshot { position: applied, configuration }),
             recovery: Recovery::new(&ctx),
-            process: Rng::new(!seed).draw() as u32 | 1,
+            process: Rng::new(!seed).next_u64() as u32 | 1,
             lease: VoteLease::new(&ctx),
             rivals: Rivals::new(),
             commit_sharing: CommitSharing::new(now),
@@ -347,7 +347,7 @@ impl Consensus for Raft {
         (!is_disk_overdue).then(|| Position::new(self.term(), self.log.last().index + 1))
     }
 
-    fn is_sure(&self) -> bool {
+    fn is_role_confirmed(&self) -> bool {
         // Clients could not get through during the pause either. They retry within this time.
         let resumed_at = self.ctx.resumed_at();
         resumed_at == Instant::ZERO || self.ctx.now().since(resumed_at) >= self.config().election_timeout

@@ -125,7 +125,7 @@ impl Members {
         } else if tallies().all(|tally| tally == VoteResult::Won) {
             VoteResult::Won
         } else {
-            VoteResult::Open
+            VoteResult::Pending
         }
     }
 }
@@ -151,7 +151,7 @@ mod tests {
             let votes = |ids: &[u64], granted| ids.iter().map(|&id| (NodeId(id), granted)).collect::<BTreeMap<_, _>>();
             members.tally(&votes(yes, true).into_iter().chain(votes(no, false)).collect())
         };
-        assert_eq!(tally(&[1, 2], &[]), VoteResult::Open);
+        assert_eq!(tally(&[1, 2], &[]), VoteResult::Pending);
         assert_eq!(tally(&[1, 2, 3], &[4, 5]), VoteResult::Lost);
         assert_eq!(tally(&[1, 3, 4], &[2, 5]), VoteResult::Won);
         assert!(members.is_voter(NodeId(1)) && members.voters().len() == 5);

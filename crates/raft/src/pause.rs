@@ -46,7 +46,7 @@ pub(crate) fn detect(ctx: &mut Context, role: &mut Role, recovery: &Recovery) {
     // A follower's timer is long, so its pause may have begun well before the timer was due.
     let lasted = now.since(due);
     ctx.resume_after(if role.is_leader() { lasted } else { now.since(last_contact) });
-    ctx.explain(Decision::WasAway { lasted });
+    ctx.explain(Decision::Paused { lasted });
 
     let latency = if role.is_leader() { ctx.config().round_trip_max() } else { ctx.config().latency_max() };
     let delay = ctx.random_duration(latency, latency + heartbeat);

@@ -104,7 +104,10 @@ impl LeaderReads<'_> {
     /// Handles a follower's ReadIndex request. `term` is 0 unless the request is bound.
     pub(crate) fn on_read_index(&mut self, from: NodeId, term: u64, context: Bytes) {
         if self.replicator.replication.follower(from).is_none() {
-            return self.replicator.ctx.explain(Decision::Nonsense { from, what: "ReadIndex request from a non-member" });
+            return self
+                .replicator
+                .ctx
+                .explain(Decision::ProtocolViolation { from, what: "ReadIndex request from a non-member" });
         }
 
         let is_in_term = term != 0 && term == self.replicator.ctx.term();
@@ -116,7 +119,7 @@ impl LeaderReads<'_> {
         }
 
         if let Err(QueueFull) = self.rounds.enqueue(from, context) {
-            self.replicator.ctx.explain(Decision::Nonsense { from, what: "too many pending ReadIndex requests" });
+            self.replicator.ctx.explain(Decision::ProtocolViolation { from, what: "too many pending ReadIndex requests" });
         }
     }
 

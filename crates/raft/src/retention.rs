@@ -4,7 +4,7 @@
 //! retention. Compaction therefore waits for two kinds of follower:
 //!
 //! - A follower that is receiving, or has just received, a snapshot. The driver always reports the end of the transfer. Retention
-//!   ends immediately on failure, and after `catching_up` on success (etcd's inflightSnapshots and releaseDelayAfterSnapshot).
+//!   ends immediately on failure, and after `catch_up_timeout` on success (etcd's inflightSnapshots and releaseDelayAfterSnapshot).
 //!   That time starts again with each receipt that the follower sends during the installation, unless this member's disk is low.
 //! - A follower whose lag shrinks from one compaction to the next. The log is then bounded by its size when the follower started
 //!   to catch up, plus the writes between two compactions.
@@ -19,7 +19,7 @@ use consensus::NodeId;
 
 /// Handles a receipt, with which a follower reports that it is busy.
 pub(crate) fn on_receipt(ctx: &Context, replication: &Replication, peers: &mut Peers, from: NodeId) {
-    peers.extend_pin(from, replication.matched(from), ctx.now(), ctx.now() + ctx.config().catching_up);
+    peers.extend_pin(from, replication.matched(from), ctx.now(), ctx.now() + ctx.config().catch_up_timeout);
 }
 
 /// The index after which followers still need the log.

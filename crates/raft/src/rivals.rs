@@ -139,7 +139,7 @@ pub(crate) fn on_rival_candidate(ctx: &Context, log: &Log, role: &mut Role, riva
 }
 
 pub(crate) fn explain_withdrawal(ctx: &mut Context, log: &Log, rival: VoteRequest, asked_first: bool) {
-    ctx.explain(Decision::StoodBack { before: rival.candidate, theirs: rival.last, mine: log.last(), asked_first });
+    ctx.explain(Decision::Withdrew { before: rival.candidate, theirs: rival.last, mine: log.last(), asked_first });
 }
 
 pub(crate) fn is_outranked_by(ctx: &Context, log: &Log, rival: VoteRequest) -> bool {

@@ -77,6 +77,6 @@ impl Snapshots {
 
 /// Rejects a received snapshot at `index`.
 pub(crate) fn reject(ctx: &mut Context, log: &Log, from: NodeId, index: u64, reason: DropReason) {
-    ctx.explain(Decision::RefusedSnapshot { from, index, committed: log.committed() });
+    ctx.explain(Decision::RejectedSnapshot { from, index, committed: log.committed() });
     ctx.drop_request(Dropped::Snapshot, reason);
 }

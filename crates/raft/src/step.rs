@@ -97,11 +97,11 @@ impl Raft {
             Input::Receive { .. } | Input::Connected { .. } if self.has_diverged() => {}
             Input::Receive { from, message } => self.receive(from, message),
             Input::Connected { peer, incarnation, .. } => self.on_connected(peer, incarnation),
-            Input::Disconnected { peer, how, .. } => {
+            Input::Disconnected { peer, cause, .. } => {
                 if let Some(progress) = self.role.follower_mut(peer) {
                     progress.on_disconnected();
                 }
-                self.on_leader_link_lost(peer, how);
+                self.on_leader_link_lost(peer, cause);
             }
 
             // Clients.
@@ -121,7 +121,7 @@ impl Raft {
                 }
             },
             Input::Read { id } => read::on_read(&mut self.ctx, &mut self.reads, &self.recovery, id),
-            Input::Tell { to, note } => self.forwarder.forward(&mut self.ctx, &self.role, to, note),
+            Input::SendSideMessage { to, note } => self.forwarder.forward(&mut self.ctx, &self.role, to, note),
 
             // The disk and the state machine.
             Input::Persisted { ticket } => self.on_persisted(ticket),
@@ -145,7 +145,7 @@ impl Raft {
         }
 
         if !self.is_plausible_term(term) {
-            self.ctx.explain(Decision::Nonsense { from, what: "implausibly high term" });
+            self.ctx.explain(Decision::ProtocolViolation { from, what: "implausibly high term" });
             // A bogus message may have pushed the peer slightly above the limit. Move up to the limit so that the terms can
             // converge.
             if self.term() < UNCHECKED_TERM_MAX && term <= TERM_OR_INDEX_MAX {
@@ -155,7 +155,9 @@ impl Raft {
         }
 
         if !self.admits_history_of(from, &body) {
-            return self.ctx.explain(Decision::Nonsense { from, what: "its committed history conflicts with this member's" });
+            return self
+                .ctx
+                .explain(Decision::ProtocolViolation { from, what: "its committed history conflicts with this member's" });
         }
 
         match body {
@@ -167,9 +169,9 @@ impl Raft {
             Body::TransferLeadership { to } if term <= self.term() => return self.on_transfer_leadership(from, to),
             // Snapshots must arrive through `SnapshotArrived`.
             Body::InstallSnapshot { .. } => {
-                return self.ctx.explain(Decision::Nonsense { from, what: "snapshot message without snapshot data" });
+                return self.ctx.explain(Decision::ProtocolViolation { from, what: "snapshot message without snapshot data" });
             }
-            _ if term == 0 => return self.ctx.explain(Decision::Nonsense { from, what: "missing term" }),
+            _ if term == 0 => return self.ctx.explain(Decision::ProtocolViolation { from, what: "missing term" }),
             _ if !self.admits_sender(from, term, &body) => return,
             _ => {}
         }
@@ -209,7 +211,7 @@ impl Raft {
         match body {
             // From the leader.
             Body::Append { .. } | Body::Heartbeat { .. } if !self.may_lead(from) => {
-                self.ctx.explain(Decision::Nonsense { from, what: "this term already has a different leader" });
+                self.ctx.explain(Decision::ProtocolViolation { from, what: "this term already has a different leader" });
             }
             Body::Append { previous, entries, commit } => {
                 self.follow(from);
@@ -255,7 +257,7 @@ impl Raft {
 
     fn on_read_index(&mut self, from: NodeId, term: u64, context: Bytes) {
         if context.len() > CONTEXT_BYTES_MAX {
-            return self.ctx.explain(Decision::Nonsense { from, what: "ReadIndex context is too long" });
+            return self.ctx.explain(Decision::ProtocolViolation { from, what: "ReadIndex context is too long" });
         }
         match self.as_leader() {
             Some(mut leader) => leader.reads().on_read_index(from, term, context),
@@ -283,7 +285,7 @@ impl Raft {
             return;
         }
 
-        self.ctx.explain(Decision::HeardOfCommit { from, entry });
+        self.ctx.explain(Decision::CommitReceived { from, entry });
         self.log.commit_to(entry.index);
 
         if self.role.following().is_none() && change::has_unapplied_change(&self.log, &self.applier) {
@@ -343,7 +345,7 @@ impl Raft {
     }
 
     fn on_snapshot_sent(&mut self, to: NodeId, delivered: bool) {
-        let pinned_until = if delivered { self.ctx.now() + self.config().catching_up } else { self.ctx.now() };
+        let pinned_until = if delivered { self.ctx.now() + self.config().catch_up_timeout } else { self.ctx.now() };
         self.peers.finish_snapshot(to, pinned_until);
         if let Some(progress) = self.role.follower_mut(to) {
             progress.on_snapshot_sent(delivered);
@@ -354,7 +356,7 @@ impl Raft {
     /// sender's leadership.
     fn on_snapshot_arrived(&mut self, from: NodeId, message: Message) {
         let Message { term, body: Body::InstallSnapshot { snapshot } } = message else {
-            self.ctx.explain(Decision::Nonsense { from, what: "snapshot data with a non-snapshot message" });
+            self.ctx.explain(Decision::ProtocolViolation { from, what: "snapshot data with a non-snapshot message" });
             return self.ctx.drop_request(Dropped::Snapshot, DropReason::Unsupported);
         };
         let position = snapshot.position;

@@ -92,7 +92,7 @@ impl VoteRequest {
     /// Grants the request. The response is withheld until term and vote are durable (§5.2, thesis §3.8).
     pub(crate) fn grant(self, ctx: &mut Context) {
         let VoteRequest { candidate, term, kind, .. } = self;
-        ctx.explain(Decision::Voted { candidate, ballot: kind, term });
+        ctx.explain(Decision::Voted { candidate, kind, term });
 
         // Several candidates may be granted a pre-vote.
         if kind == VoteKind::Real && ctx.vote() != Some(candidate) {
@@ -120,7 +120,7 @@ impl VoteRequest {
 
     /// Rejects the request without a response.
     pub(crate) fn ignore(self, ctx: &mut Context, because: VoteRejection) {
-        ctx.explain(Decision::RefusedVote { candidate: self.candidate, ballot: self.kind, term: self.term, because });
+        ctx.explain(Decision::RejectedVote { candidate: self.candidate, kind: self.kind, term: self.term, because });
     }
 
     /// Ignores or defers the request because a lease is valid (thesis §4.2.3).
@@ -133,7 +133,7 @@ impl VoteRequest {
         match (role.following_mut(), because) {
             (Some(following), VoteRejection::Lease { leader, left }) if may_defer => {
                 following.deferred_pre_votes.insert(candidate, DeferredPreVote { term, last, since: ctx.now() });
-                ctx.explain(Decision::KeptWaiting { candidate, leader, left });
+                ctx.explain(Decision::PreVoteDeferred { candidate, leader, left });
             }
             _ => self.ignore(ctx, because),
         }

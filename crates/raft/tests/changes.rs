@@ -202,7 +202,8 @@ fn restart_resumes_joint_configuration() {
 
 /// The commit index recorded by the last write.
 fn committed_on_disk(single: &SingleMember) -> u64 {
-    let hard_states = single.out.iter().filter_map(|out| if let Output::Persist(persist) = out { persist.promise } else { None });
+    let hard_states =
+        single.out.iter().filter_map(|out| if let Output::Persist(persist) = out { persist.hard_state } else { None });
     hard_states.last().map_or(0, |hard_state| hard_state.committed)
 }
 
@@ -250,7 +251,7 @@ fn failover_is_fast_when_removed_leader_is_unreachable() {
 #[test]
 fn restarted_member_applies_its_addition_without_peers() {
     let recovered = raft::Recovered {
-        promise: consensus::HardState { epoch: 2, committed: 3, ..consensus::HardState::default() },
+        hard_state: consensus::HardState { epoch: 2, committed: 3, ..consensus::HardState::default() },
         base: consensus::Position::new(2, 1),
         terms: vec![(2, 2)],
         last: 3,

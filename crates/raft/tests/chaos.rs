@@ -240,8 +240,8 @@ impl Simulation {
         self.in_flight.retain(|&(from, to, _)| from != id(number) && to != id(number));
         let refused = self.rng.one_in(1, 2);
         for other in (1..=self.count).filter(|&other| other != number) {
-            let how = if refused { LinkLoss::Refused } else { LinkLoss::Lost };
-            self.step(other, Input::Disconnected { peer: id(number), link: LinkKind::Peer, how });
+            let cause = if refused { LinkLoss::Refused } else { LinkLoss::Lost };
+            self.step(other, Input::Disconnected { peer: id(number), link: LinkKind::Peer, cause });
         }
     }
 
@@ -360,7 +360,7 @@ impl Simulation {
         match (self.rng.below(3), self.cluster.leader()) {
             (0, Some(leader)) => self.cluster.isolate(leader),
             (1, _) => {
-                let side = self.rng.draw();
+                let side = self.rng.next_u64();
                 for (a, b) in (1..=self.count).flat_map(|a| (1..a).map(move |b| (a, b))) {
                     if (side >> a) & 1 != (side >> b) & 1 {
                         self.cluster.partition(a, b);

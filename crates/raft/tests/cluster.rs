@@ -96,7 +96,7 @@ fn a_forwarded_proposal_reaches_the_leaders_replica() {
     let follower = leader % 3 + 1;
     let request = |data: &'static str| (EntryKind::Command, Bytes::from_static(data.as_bytes()));
     let note = SideMessage::Request(vec![request("abc"), request("d"), request("efgh")]);
-    cluster.step(follower, Input::Tell { to: id(leader), note });
+    cluster.step(follower, Input::SendSideMessage { to: id(leader), note });
     cluster.settle();
     let received = &cluster.member(leader).side_messages;
     let expected = [

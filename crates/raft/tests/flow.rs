@@ -83,7 +83,7 @@ fn commit_index_waits_for_entries_in_flight_only_on_a_fast_link() {
 #[test]
 fn reconnected_follower_is_probed_on_each_heartbeat_ack() {
     let mut leader = leader(|_| {});
-    leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Lost });
+    leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, cause: consensus::LinkLoss::Lost });
     propose(&mut leader, &["a"]);
     assert_eq!(to(&leader, 2), [(1, 1)]);
     propose(&mut leader, &["b"]);
@@ -112,7 +112,7 @@ fn log_loss_is_detected_on_second_rejection() {
     let mut leader = leader(|_| {});
     propose(&mut leader, &["a"]);
     leader.receive(2, 1, Body::Appended { upto: 2 });
-    leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Lost });
+    leader.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, cause: consensus::LinkLoss::Lost });
     leader.step(Input::Connected { peer: id(2), link: LinkKind::Peer, incarnation: 0 });
     leader.receive(2, 1, Body::Refused { previous: 2, hint: Position::ZERO });
     assert_eq!(progress(&leader, 2).matched(), 2);
@@ -291,7 +291,7 @@ fn snapshot_from_dead_leader_is_installed_without_following_it() {
     let mut follower = SingleMember::of_three(&[1]);
     let snapshot = Snapshot { position: at(2, 9), configuration: follower.raft.configuration().clone() };
     follower.receive(2, 3, Body::Heartbeat { commit: 0, context: Bytes::new() });
-    follower.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, how: consensus::LinkLoss::Refused });
+    follower.step(Input::Disconnected { peer: id(2), link: LinkKind::Peer, cause: consensus::LinkLoss::Refused });
     let message = Message { term: 3, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let out = follower.step(Input::SnapshotArrived { from: id(2), message });
     assert!(out.contains(&Output::InstallSnapshot { snapshot, entries: vec![] }));

@@ -60,7 +60,7 @@ impl Member {
         self.completions.clear();
         let recovered = self.disk.recovered(self.configuration.clone());
         let now = self.single.now;
-        self.single = SingleMember { raft: raft::Raft::new(config, recovered, self.rng.draw(), now), now, out: Vec::new() };
+        self.single = SingleMember { raft: raft::Raft::new(config, recovered, self.rng.next_u64(), now), now, out: Vec::new() };
     }
 
     fn step(&mut self, input: Input<Message>) {
@@ -115,7 +115,7 @@ impl Member {
             1 => u64::MAX,
             2 => 1 << 62,
             3 => (1 << 61) + self.rng.below(3),
-            4 => self.rng.draw(),
+            4 => self.rng.next_u64(),
             _ => near.saturating_add(self.rng.below(5)).saturating_sub(2),
         }
     }
@@ -131,7 +131,7 @@ impl Member {
         let (last, committed) = (self.single.raft.last().index, self.single.raft.commit_index());
         let context = match self.rng.below(3) {
             0 => Bytes::new(),
-            1 => Bytes::from(self.rng.draw().to_be_bytes().to_vec()),
+            1 => Bytes::from(self.rng.next_u64().to_be_bytes().to_vec()),
             _ => self.last_context.clone(),
         };
         let granted = self.rng.one_in(2, 3);
@@ -199,9 +199,9 @@ impl Member {
                 self.step(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             15 => {
-                let how = if self.rng.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
+                let cause = if self.rng.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
                 let peer = self.peer();
-                self.step(Input::Disconnected { peer, link: LinkKind::Peer, how });
+                self.step(Input::Disconnected { peer, link: LinkKind::Peer, cause });
             }
             16 => {
                 let to = self.rng.one_in(1, 2).then(|| id(1 + self.rng.below(4)));

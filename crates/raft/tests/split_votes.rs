@@ -69,7 +69,7 @@ fn fail_over(members: u64, seed: u64, delay_max: Duration, sync_max: Duration) -
     // A link from a member to itself stands for its disk.
     let mut links: BTreeMap<(u64, u64), Link> = BTreeMap::new();
     for &number in &survivors {
-        let refused = Input::Disconnected { peer: id(leader), link: LinkKind::Peer, how: LinkLoss::Refused };
+        let refused = Input::Disconnected { peer: id(leader), link: LinkKind::Peer, cause: LinkLoss::Refused };
         links.insert((leader, number), [(cluster.now + rng.between(Duration::ZERO, delay_max), Some(refused))].into());
     }
 

@@ -19,7 +19,7 @@ fn member_with(configure: impl Fn(&mut Config), terms: &[u64]) -> SingleMember {
 }
 
 fn refused_link(peer: u64) -> Input<raft::Message> {
-    Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how: LinkLoss::Refused }
+    Input::Disconnected { peer: id(peer), link: LinkKind::Peer, cause: LinkLoss::Refused }
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn deferred_pre_vote_expires_while_leader_is_alive() {
 fn refused_connection_starts_election_immediately() {
     let mut follower = SingleMember::of_three(&[1]);
     follower.receive(3, 1, heartbeat());
-    follower.step(Input::Disconnected { peer: id(3), link: LinkKind::Peer, how: LinkLoss::Lost });
+    follower.step(Input::Disconnected { peer: id(3), link: LinkKind::Peer, cause: LinkLoss::Lost });
     assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "a lost link does not prove that the leader exited");
     follower.step(refused_link(2));
     assert_eq!(follower.raft.role(), Role::Follower { leader: Some(id(3)) }, "member 2 is not the leader");

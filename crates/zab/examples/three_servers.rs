@@ -101,7 +101,7 @@ impl Ensemble {
             Output::Explain(decision) => self.log(id, &decision.to_string()),
             Output::ChangeRole { .. } => {}
             // The log is too short to need `Fetch` or snapshots, and no input in this example results in `ReadReady`, `Drop` or
-            // `Told`.
+            // `SideMessageReceived`.
             other => unreachable!("unexpected output {other:?}"),
         }
     }
@@ -119,11 +119,11 @@ impl Ensemble {
 
     /// Closes the quorum link from `id` to `peer`. `id` discards unread packets; `peer` receives those already sent, then the
     /// disconnect.
-    fn close(&mut self, id: NodeId, peer: NodeId, how: LinkLoss) {
+    fn close(&mut self, id: NodeId, peer: NodeId, cause: LinkLoss) {
         if self.links.remove(&(id, peer)) && self.links.remove(&(peer, id)) {
             let unread = |input: &_| matches!(input, Input::Receive { from, message: Message::Packet(_) } if *from == peer);
             self.events.retain(|(to, input)| *to != id || !unread(input));
-            self.events.push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Quorum, how }));
+            self.events.push_back((peer, Input::Disconnected { peer: id, link: LinkKind::Quorum, cause }));
         }
     }
 
@@ -172,7 +172,7 @@ impl Ensemble {
 
 /// The input for a refused connection.
 fn refused(peer: NodeId, link: LinkKind) -> Input<Message> {
-    Input::Disconnected { peer, link, how: LinkLoss::Refused }
+    Input::Disconnected { peer, link, cause: LinkLoss::Refused }
 }
 
 /// A server's durable state.
@@ -189,12 +189,12 @@ impl Disk {
             self.log.retain(|entry| entry.position <= after);
             self.log.extend(entries);
         }
-        self.hard_state = persist.promise.unwrap_or(self.hard_state);
+        self.hard_state = persist.hard_state.unwrap_or(self.hard_state);
     }
 
     fn recovered(&self) -> Recovered {
         let last = self.log.last().map_or(Position::ZERO, |entry| entry.position);
-        Recovered { promise: self.hard_state, last, tail: self.log.clone(), ..Recovered::default() }
+        Recovered { hard_state: self.hard_state, last, tail: self.log.clone(), ..Recovered::default() }
     }
 }
 

@@ -71,7 +71,7 @@ impl Leader<'_> {
                     learner.acked_bytes = self.log.history().bytes_upto(position);
                 }
             }
-            _ => return self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACK" }),
+            _ => return self.host().drop_learner(from, DropLearnerReason::ProtocolViolation { what: "unexpected ACK" }),
         }
 
         self.advance_commit();
@@ -158,7 +158,7 @@ impl Leader<'_> {
         }
 
         let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage.has_acked()) else {
-            return self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected PING" });
+            return self.host().drop_learner(from, DropLearnerReason::ProtocolViolation { what: "unexpected PING" });
         };
         learner.probe.on_ping(last);
         learner.transfer.on_ping(last);
@@ -171,21 +171,24 @@ impl Leader<'_> {
         }
 
         if !touched.is_empty() {
-            self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
+            self.out.push(Output::SideMessageReceived { from, note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
         }
     }
 
     /// Passes a client request from a learner to the driver.
     pub(crate) fn on_side_message(&mut self, from: NodeId, message: SideMessage) {
         if self.serving(from) {
-            self.out.push(Output::Told { from, note: message });
+            self.out.push(Output::SideMessageReceived { from, note: message });
         }
     }
 
     pub(crate) fn serving(&mut self, learner: NodeId) -> bool {
         let serving = self.leading.learners.get(&learner).is_some_and(|learner| learner.stage == Stage::Serving);
         if !serving {
-            self.host().drop_learner(learner, DropLearnerReason::Nonsense { what: "received a client request before UPTODATE" });
+            self.host().drop_learner(
+                learner,
+                DropLearnerReason::ProtocolViolation { what: "received a client request before UPTODATE" },
+            );
         }
         serving
     }

@@ -30,7 +30,7 @@ impl Follower<'_> {
         }
         self.check_epochs()?;
 
-        self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Diff { upto } });
+        self.out.explain(Decision::SyncStarted { leader, from: last, sync: SyncMode::Diff { upto } });
         Ok(())
     }
 
@@ -43,12 +43,12 @@ impl Follower<'_> {
         }
 
         if to > last {
-            return Err(LeaveReason::Nonsense { what: "TRUNC is past the end of the local log" });
+            return Err(LeaveReason::ProtocolViolation { what: "TRUNC is past the end of the local log" });
         }
         // An epoch has one leader, so a master with fewer of its entries is merely lagging (`LearnerHandler.syncFollower` sends
         // TRUNC regardless).
         if leader != self.following.elected && last.epoch == self.log.accepted() && last.index > 0 && to < last {
-            return Err(LeaveReason::Nonsense { what: "observer master is behind this server in the current epoch" });
+            return Err(LeaveReason::ProtocolViolation { what: "observer master is behind this server in the current epoch" });
         }
 
         // Check before truncating, because the entries may be committed. If the leader's last transaction is from a later epoch
@@ -64,7 +64,7 @@ impl Follower<'_> {
             return self.request_snapshot(to);
         }
 
-        self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Truncate { to } });
+        self.out.explain(Decision::SyncStarted { leader, from: last, sync: SyncMode::Truncate { to } });
         if to < last {
             self.log.truncate(to);
             self.ensemble.truncate_reconfigs(self.log, to, last);
@@ -77,7 +77,7 @@ impl Follower<'_> {
     ///
     /// `None` if the vote names no transaction, and after a snapshot request: a stale vote must not prevent synchronization.
     fn leader_last_at_election(&self) -> Option<Position> {
-        let vote = self.ballot.vote;
+        let vote = self.election_state.vote;
         let position = Position::from_zxid(u64::try_from(vote.zxid).ok()?);
         (position.index > 0 && !vote.is_for_successor() && !self.following.wants_snapshot).then_some(position)
     }
@@ -87,12 +87,12 @@ impl Follower<'_> {
         let is_valid = position.epoch <= self.log.accepted() && position.index <= u64::from(u32::MAX);
         if self.following.stage != Stage::Sync || !is_valid {
             reject_snapshot(self.out);
-            return Err(LeaveReason::Nonsense { what: "unexpected SNAP" });
+            return Err(LeaveReason::ProtocolViolation { what: "unexpected SNAP" });
         }
 
         let last = self.log.last();
         let leader = self.begin_catching_up(position)?;
-        self.out.explain(Decision::IsBroughtUpToDate { leader, from: last, sync: SyncMode::Snapshot { position } });
+        self.out.explain(Decision::SyncStarted { leader, from: last, sync: SyncMode::Snapshot { position } });
         self.following.snapshot = Some(position);
         self.following.skip_upto = position;
         Ok(())
@@ -100,7 +100,7 @@ impl Follower<'_> {
 
     fn begin_catching_up(&mut self, from: Position) -> Result<NodeId, LeaveReason> {
         if self.following.stage != Stage::Sync {
-            return Err(LeaveReason::Nonsense { what: "unexpected DIFF or TRUNC" });
+            return Err(LeaveReason::ProtocolViolation { what: "unexpected DIFF or TRUNC" });
         }
         self.following.stage = Stage::CatchingUp;
         self.following.leader_committed = from;
@@ -110,7 +110,7 @@ impl Follower<'_> {
     pub(crate) fn on_proposal(&mut self, entry: Entry) -> Result<(), LeaveReason> {
         // After UPTODATE, an observer receives transactions only as INFORM.
         if !self.ensemble.is_participant() && self.following.stage == Stage::Serving {
-            return Err(LeaveReason::Nonsense { what: "observer received PROPOSAL" });
+            return Err(LeaveReason::ProtocolViolation { what: "observer received PROPOSAL" });
         }
         self.log_entry(entry)
     }
@@ -120,7 +120,7 @@ impl Follower<'_> {
         let position = entry.position;
         let (is_observer, end) = (!self.ensemble.is_participant(), self.end_of_history());
         if matches!(self.following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Sync) {
-            return Err(LeaveReason::Nonsense { what: "unexpected PROPOSAL" });
+            return Err(LeaveReason::ProtocolViolation { what: "unexpected PROPOSAL" });
         }
 
         // Java starts forwarding before it serializes the snapshot, so entries in the snapshot may arrive again.
@@ -138,10 +138,10 @@ impl Follower<'_> {
         }
 
         if position.epoch > self.following.epoch || position.index > u64::from(u32::MAX) || !end.precedes_zxid(position) {
-            return Err(LeaveReason::Nonsense { what: "PROPOSAL leaves a gap in the log" });
+            return Err(LeaveReason::ProtocolViolation { what: "PROPOSAL leaves a gap in the log" });
         }
         if self.may_skip_end_of_epoch(end, position) {
-            return Err(LeaveReason::Nonsense { what: "DIFF may omit the last transactions of an epoch" });
+            return Err(LeaveReason::ProtocolViolation { what: "DIFF may omit the last transactions of an epoch" });
         }
 
         self.ensemble.track_reconfig(self.log, &entry);
@@ -168,7 +168,7 @@ impl Follower<'_> {
         }
 
         // A mere suspicion must not keep this server out if the snapshot is too large for initLimit.
-        let is_suspect = self.polls.is_connected_java(self.following.leader) && !self.ballot.has_snapshot_timed_out;
+        let is_suspect = self.polls.is_connected_java(self.following.leader) && !self.election_state.has_snapshot_timed_out;
         self.leader_last_at_election().is_some_and(|voted| end < voted && (voted < next || is_suspect))
     }
 
@@ -195,7 +195,7 @@ impl Follower<'_> {
             self.following.uncommitted.pop_front();
         }
         if self.following.uncommitted.front() != Some(&position) {
-            return Err(LeaveReason::Nonsense { what: "COMMIT does not match the oldest outstanding proposal" });
+            return Err(LeaveReason::ProtocolViolation { what: "COMMIT does not match the oldest outstanding proposal" });
         }
         self.following.uncommitted.pop_front();
         self.following.leader_committed = position;
@@ -216,7 +216,7 @@ impl Follower<'_> {
     /// reconfig designates a new leader, which will send UPTODATE instead (`Learner.syncWithLeader`).
     pub(crate) fn on_activate(&mut self, position: Position) -> Result<(), LeaveReason> {
         if !self.ensemble.is_reconfigurable() {
-            return Err(LeaveReason::Nonsense {
+            return Err(LeaveReason::ProtocolViolation {
                 what: "leader committed a reconfig, but reconfigEnabled is false on this server",
             });
         }
@@ -232,7 +232,7 @@ impl Follower<'_> {
     /// INFORM: proposal and commit in one, for observers.
     pub(crate) fn on_inform(&mut self, entry: Entry) -> Result<(), LeaveReason> {
         if self.ensemble.is_participant() {
-            return Err(LeaveReason::Nonsense { what: "voter received INFORM" });
+            return Err(LeaveReason::ProtocolViolation { what: "voter received INFORM" });
         }
         let position = entry.position;
         self.log_entry(entry)?;
@@ -243,7 +243,7 @@ impl Follower<'_> {
     pub(crate) fn on_new_leader(&mut self, epoch: u64) -> Result<(), LeaveReason> {
         self.ensemble.record_announced_membership(self.log, self.end_of_history());
         if self.following.stage != Stage::CatchingUp || epoch != self.following.epoch {
-            return Err(LeaveReason::Nonsense { what: "unexpected NEWLEADER" });
+            return Err(LeaveReason::ProtocolViolation { what: "unexpected NEWLEADER" });
         }
 
         // Uncommitted proposals are acknowledged individually.
@@ -334,7 +334,7 @@ impl Follower<'_> {
     /// UPTODATE: a quorum has this history, so all of it is committed.
     pub(crate) fn on_up_to_date(&mut self) -> Result<(), LeaveReason> {
         if self.following.stage != Stage::Acked {
-            return Err(LeaveReason::Nonsense { what: "unexpected UPTODATE" });
+            return Err(LeaveReason::ProtocolViolation { what: "unexpected UPTODATE" });
         }
 
         let (leader, elected, epoch) = (self.following.leader, self.following.elected, self.following.epoch);

@@ -15,8 +15,7 @@ pub struct Config {
     /// Previous server lists that may still apply to quorums: the last result of
     /// [`Zab::previous_configurations`](crate::Zab::previous_configurations), plus the previous run's `configuration` if it
     /// differs. Empty if the membership has never changed.
-    #[doc(alias = "previous_configurations")]
-    pub earlier: Vec<Configuration>,
+    pub previous_configurations: Vec<Configuration>,
     /// The configuration version, or 0 if it has never changed. Learners send it to the leader. A Java leader rejects a learner
     /// with a newer version.
     pub configuration_version: u64,
@@ -64,8 +63,7 @@ pub struct Config {
     pub epoch_entries_max: u64,
     /// Keeps the epoch across restarts so that zxids stay consecutive, as in Java's standalone mode. Only for a single server
     /// that never has learners. Off by default.
-    #[doc(alias = "standalone")]
-    pub goes_on: bool,
+    pub standalone: bool,
 }
 
 impl Config {
@@ -74,7 +72,7 @@ impl Config {
         Config {
             id,
             configuration,
-            earlier: Vec::new(),
+            previous_configurations: Vec::new(),
             configuration_version: 0,
             reconfiguration: None,
             tick: Duration::from_millis(2000),
@@ -93,7 +91,7 @@ impl Config {
             uncommitted_bytes_max: 64 << 20,
             apply_bytes_max: 1 << 20,
             epoch_entries_max: 0xffff_ffff - (1 << 18),
-            goes_on: false,
+            standalone: false,
         }
     }
 
@@ -133,8 +131,7 @@ impl Config {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recovered {
     /// The last persisted hard state: acceptedEpoch in `epoch`, currentEpoch in `current`. The other fields are unused.
-    #[doc(alias = "hard_state")]
-    pub promise: HardState,
+    pub hard_state: HardState,
     /// The last transaction in the newest snapshot, or [`Position::ZERO`] if there is none. The state machine starts from that
     /// snapshot, and later transactions are reapplied.
     pub snapshot: Position,
@@ -152,7 +149,7 @@ pub struct Recovered {
 impl Default for Recovered {
     fn default() -> Recovered {
         Recovered {
-            promise: HardState::default(),
+            hard_state: HardState::default(),
             snapshot: Position::ZERO,
             last: Position::ZERO,
             tail: Vec::new(),

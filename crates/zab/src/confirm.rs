@@ -68,7 +68,7 @@ impl Leader<'_> {
     /// Handles a REVALIDATE from a learner.
     pub(crate) fn on_revalidate_request(&mut self, from: NodeId, message: &SessionMessage) {
         let SessionMessage::Revalidate { session, timeout } = *message else {
-            return self.out.explain(Decision::Nonsense { from, what: "unexpected REVALIDATE" });
+            return self.out.explain(Decision::ProtocolViolation { from, what: "unexpected REVALIDATE" });
         };
         if self.serving(from) {
             self.queue_revalidation(from, session, timeout);
@@ -90,7 +90,10 @@ impl Leader<'_> {
 
         queue.extend(needs_barrier.then_some((session, Progress::Barrier(sync))));
         queue.push_back((session, Progress::AwaitsDriver));
-        self.out.push(Output::Told { from, note: SideMessage::Sessions(SessionMessage::Revalidate { session, timeout }) });
+        self.out.push(Output::SideMessageReceived {
+            from,
+            note: SideMessage::Sessions(SessionMessage::Revalidate { session, timeout }),
+        });
     }
 
     /// Sends the replies that are ready.
@@ -98,7 +101,7 @@ impl Leader<'_> {
         while let Some((to, reply)) = self.take_ready_revalidation() {
             let Some(reply) = reply else { continue };
             if to == self.ensemble.id() {
-                self.out.push(Output::Told { from: to, note: SideMessage::Sessions(reply) });
+                self.out.push(Output::SideMessageReceived { from: to, note: SideMessage::Sessions(reply) });
             } else {
                 self.out.send(to, Packet::Revalidate(reply));
             }

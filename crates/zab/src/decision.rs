@@ -14,15 +14,14 @@ use core::time::Duration;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Decision {
     /// This server started an election.
-    #[doc(alias = "ElectionStarted")]
-    Looks {
+    ElectionStarted {
         /// The election's round (logical clock).
         round: i64,
         /// The initial vote: for itself, or [`Vote::NONE`] for an observer and for a voter that reaches no quorum or has a slow disk.
         vote: Vote,
     },
     /// This server started an election without voting, because its empty database is untrusted.
-    LooksUntrusted {
+    UntrustedElectionStarted {
         /// The election's round.
         round: i64,
     },
@@ -39,8 +38,7 @@ pub enum Decision {
         last: Position,
     },
     /// This server detected a process pause from an overdue timer, and granted its peers another half timeout.
-    #[doc(alias = "Paused")]
-    WasAway {
+    Paused {
         /// Time since the timer expired.
         lasted: Duration,
     },
@@ -61,8 +59,7 @@ pub enum Decision {
         over: Vote,
     },
     /// The resend interval elapsed without a quorum for this server's vote.
-    #[doc(alias = "NoQuorum")]
-    NotEnough {
+    NoQuorum {
         /// The number of voters that agree, including this server.
         agree: usize,
         /// The number of voters.
@@ -107,8 +104,7 @@ pub enum Decision {
         epoch: u64,
     },
     /// This leader started to synchronize a learner.
-    #[doc(alias = "LearnerSyncStarted")]
-    BringsUpToDate {
+    LearnerSyncStarted {
         /// The learner.
         learner: NodeId,
         /// The learner's last transaction; `None` if its database is untrusted.
@@ -117,8 +113,7 @@ pub enum Decision {
         sync: SyncMode,
     },
     /// This server is backing off from a leader after several consecutive short-lived connections.
-    #[doc(alias = "Backoff")]
-    KeepsAway {
+    Backoff {
         /// The leader.
         leader: NodeId,
         /// The number of consecutive failures.
@@ -129,8 +124,7 @@ pub enum Decision {
     /// This server acted on server lists that have no quorum of voters in common.
     Split(crate::SplitDecision),
     /// This server started to synchronize with its leader.
-    #[doc(alias = "SyncStarted")]
-    IsBroughtUpToDate {
+    SyncStarted {
         /// The leader.
         leader: NodeId,
         /// The last transaction that this server has.
@@ -170,16 +164,14 @@ pub enum Decision {
         because: StepDownReason,
     },
     /// This server disconnected a learner, or a peer that mistook it for the leader.
-    #[doc(alias = "LearnerDropped")]
-    Dismissed {
+    LearnerDropped {
         /// The other server.
         learner: NodeId,
         /// The reason.
         because: DropLearnerReason,
     },
     /// This server ignored a message that violates the protocol.
-    #[doc(alias = "ProtocolViolation")]
-    Nonsense {
+    ProtocolViolation {
         /// The sender.
         from: NodeId,
         /// A description of the violation.
@@ -190,11 +182,11 @@ pub enum Decision {
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Decision::Looks { round, vote } if vote.leader < 0 => write!(f, "started election round {round}"),
-            Decision::Looks { round, vote } => {
+            Decision::ElectionStarted { round, vote } if vote.leader < 0 => write!(f, "started election round {round}"),
+            Decision::ElectionStarted { round, vote } => {
                 write!(f, "started election round {round}: voting for {}", VoteDisplay(*vote))
             }
-            Decision::LooksUntrusted { round } => {
+            Decision::UntrustedElectionStarted { round } => {
                 write!(f, "started election round {round} without voting: the empty database is untrusted")
             }
             Decision::Forgot { recorded: Position::ZERO, .. } => f.write_str(
@@ -211,21 +203,21 @@ impl fmt::Display for Decision {
             Decision::VotesAgain { last } => {
                 write!(f, "voting again at {}: no voter has later data, or the loss was accepted", ZxidDisplay(*last))
             }
-            Decision::WasAway { lasted } => {
+            Decision::Paused { lasted } => {
                 write!(f, "paused for at least {}: waiting for the next heartbeat", DurationDisplay(*lasted))
             }
             Decision::JoinedRound { round, left, from: NodeId(from) } => {
                 write!(f, "advanced from round {left} to round {round} of server {from}")
             }
             Decision::Prefers { vote, over } => fmt_vote_change(f, *vote, *over),
-            Decision::NotEnough { agree, of } => write!(f, "no quorum: {agree} of {of} voters agree"),
+            Decision::NoQuorum { agree, of } => write!(f, "no quorum: {agree} of {of} voters agree"),
             Decision::Elected { leader: NodeId(leader), round, agree, of, because } => {
                 write!(f, "{leader} is elected in round {round}: {agree} of {of} voters agree, and {because}")
             }
             Decision::Joins { leader: NodeId(leader), round } => {
                 write!(f, "joining {leader}: leader since round {round}")
             }
-            Decision::KeepsAway { leader: NodeId(leader), times, pause } => {
+            Decision::Backoff { leader: NodeId(leader), times, pause } => {
                 write!(f, "rejected by leader {leader} {times} times in a row: retrying in {}", DurationDisplay(*pause))
             }
             Decision::Split(decision) => decision.fmt(f),
@@ -235,13 +227,13 @@ impl fmt::Display for Decision {
             Decision::Serves { leader: NodeId(leader), epoch } => {
                 write!(f, "following {leader} in epoch {epoch} and serving clients")
             }
-            Decision::BringsUpToDate { learner: NodeId(learner), from: Some(from), sync } => {
+            Decision::LearnerSyncStarted { learner: NodeId(learner), from: Some(from), sync } => {
                 write!(f, "syncing learner {learner} from {}: {sync}", ZxidDisplay(*from))
             }
-            Decision::BringsUpToDate { learner: NodeId(learner), from: None, sync } => {
+            Decision::LearnerSyncStarted { learner: NodeId(learner), from: None, sync } => {
                 write!(f, "syncing learner {learner}, which has no trusted data: {sync}")
             }
-            Decision::IsBroughtUpToDate { leader: NodeId(leader), from, sync } => {
+            Decision::SyncStarted { leader: NodeId(leader), from, sync } => {
                 write!(f, "syncing with leader {leader} from {}: {sync}", ZxidDisplay(*from))
             }
             Decision::WantsSnapshot { leader: NodeId(leader), cut: Position::ZERO, .. } => {
@@ -260,8 +252,8 @@ impl fmt::Display for Decision {
             Decision::Left { leader: NodeId(leader), because } => write!(f, "stopped following {leader}: {because}"),
             Decision::StoppedLeading { epoch: Some(epoch), because } => write!(f, "stopped leading epoch {epoch}: {because}"),
             Decision::StoppedLeading { epoch: None, because } => write!(f, "stopped leading: {because}"),
-            Decision::Dismissed { learner: NodeId(learner), because } => write!(f, "disconnected learner {learner}: {because}"),
-            Decision::Nonsense { from: NodeId(from), what } => write!(f, "ignored a message from server {from}: {what}"),
+            Decision::LearnerDropped { learner: NodeId(learner), because } => write!(f, "disconnected learner {learner}: {because}"),
+            Decision::ProtocolViolation { from: NodeId(from), what } => write!(f, "ignored a message from server {from}: {what}"),
         }
     }
 }
@@ -301,10 +293,10 @@ mod tests {
         let vote = |leader, zxid| Vote { epoch: 2, zxid, leader };
         let prefers = Decision::Prefers { vote: vote(2, 0x2_0000_0005), over: vote(3, 0x2_0000_0003) };
         assert_eq!(prefers.to_string(), "changed vote to 2 from 3: newer data, zxid 0x200000005 > 0x200000003");
-        assert_eq!(Decision::NotEnough { agree: 2, of: 5 }.to_string(), "no quorum: 2 of 5 voters agree");
+        assert_eq!(Decision::NoQuorum { agree: 2, of: 5 }.to_string(), "no quorum: 2 of 5 voters agree");
         let left = Decision::Left { leader: NodeId(3), because: LeaveReason::LinkLost };
         assert_eq!(left.to_string(), "stopped following 3: quorum connection lost");
-        let because = StepDownReason::QuorumLost { heard: 1, of: 3, lasted: Duration::from_millis(4_000) };
+        let because = StepDownReason::QuorumLost { active: 1, of: 3, lasted: Duration::from_millis(4_000) };
         let stopped = Decision::StoppedLeading { epoch: Some(7), because };
         assert_eq!(stopped.to_string(), "stopped leading epoch 7: only 1 of 3 voters active in the last 4.0 s");
     }

@@ -184,7 +184,7 @@ impl PersistTracker {
         let append = self.append.take();
         let upto = append.as_ref().map(|append| append.entries.last().map_or(append.after, |entry| entry.position));
         self.pending.push_back(PendingWrite { ticket, since: now, upto });
-        Some(Persist { ticket, promise: hard_state, append })
+        Some(Persist { ticket, hard_state, append })
     }
 
     /// Confirms all writes up to `ticket`. Returns the released packets, in order.
@@ -252,7 +252,7 @@ mod tests {
         disk.withhold(until, NodeId(2), Packet::LeaderInfo { epoch: 3 });
         assert_eq!(disk.latest_ticket(), until);
         let persist = disk.flush(Instant::ZERO, HardState { epoch: 3, ..HardState::default() }).unwrap();
-        assert_eq!((persist.ticket, persist.promise.unwrap().epoch), (until, 3));
+        assert_eq!((persist.ticket, persist.hard_state.unwrap().epoch), (until, 3));
         assert!(disk.flush(Instant::ZERO, HardState::default()).is_none());
         assert_eq!(disk.on_persisted(Instant::ZERO, until), [(NodeId(2), Packet::LeaderInfo { epoch: 3 })]);
         assert!(disk.is_synced(until));

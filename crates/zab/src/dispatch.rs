@@ -26,7 +26,7 @@ impl Zab {
                 self.ensemble.clear_reconfig_info();
             }
             Input::Connected { peer, link, .. } => self.on_connected(peer, link),
-            Input::Disconnected { peer, link, how } => self.on_disconnected(peer, link, how),
+            Input::Disconnected { peer, link, cause } => self.on_disconnected(peer, link, cause),
             Input::Propose { commands } => {
                 if self.lead(|leader| leader.on_propose(commands)).is_none() {
                     self.out.push(Output::Drop { what: Dropped::Proposal, reason: DropReason::NotLeader });
@@ -43,7 +43,7 @@ impl Zab {
             Input::SnapshotSent { to, delivered } => self.host(|host| host.on_snapshot_sent(to, delivered)),
             Input::SnapshotArrived { from, message } => self.receive_snapshot(from, message),
             Input::Installed { snapshot } => self.on_snapshot_installed(snapshot.position),
-            Input::Tell { to, note } => self.on_tell(to, note),
+            Input::SendSideMessage { to, note } => self.on_tell(to, note),
             Input::Reconfigure { .. } => {
                 self.out.push(Output::Drop { what: Dropped::Reconfiguration, reason: DropReason::Unsupported });
             }
@@ -91,7 +91,7 @@ impl Zab {
                 self.polls.poll_voters(&self.ensemble, &mut self.out, self.now);
                 let (ensemble, polls, now) = (&self.ensemble, &self.polls, self.now);
                 if let Err(reason) = heartbeat::check_electors(leading, ensemble, polls, now)
-                    .and_then(|()| self.ballot.reachability.check_connections(leading, ensemble, polls, now))
+                    .and_then(|()| self.election_state.reachability.check_connections(leading, ensemble, polls, now))
                 {
                     self.stop_leading(reason);
                 }
@@ -140,7 +140,7 @@ impl Zab {
             notification.round = 0;
         }
         if notification.round < 0 || notification.round > election::ROUND_MAX {
-            return self.out.explain(Decision::Nonsense { from, what: "election round is out of range" });
+            return self.out.explain(Decision::ProtocolViolation { from, what: "election round is out of range" });
         }
 
         self.on_report(from, notification);
@@ -162,7 +162,7 @@ impl Zab {
         if !self.ensemble.lists.is_voter(from) && !self.ensemble.may_lead(from) {
             // Reply, but do not count the vote (`WorkerReceiver`: not a valid voter). If both servers are LOOKING and the sender
             // is in a later round, replies would loop forever, so defer the reply until our state changes.
-            let in_later_round = is_looking && notification.round > self.ballot.round;
+            let in_later_round = is_looking && notification.round > self.election_state.round;
             // Two LOOKING non-voters would also loop.
             let may_reply = self.ensemble.is_voter() || !is_looking;
             if sender_is_looking && may_reply && !in_later_round {
@@ -187,10 +187,10 @@ impl Zab {
         } else if sender_is_looking {
             self.send_vote(from);
             if let RoleState::Leading(leading) = &mut self.role {
-                leader_timers::on_voter_looking(leading, &self.ensemble, &self.ballot, from, notification);
+                leader_timers::on_voter_looking(leading, &self.ensemble, &self.election_state, from, notification);
             }
         } else if let RoleState::Leading(leading) = &mut self.role {
-            leader_timers::on_voter_decided(leading, &self.ballot, from, notification);
+            leader_timers::on_voter_decided(leading, &self.election_state, from, notification);
         }
     }
 
@@ -225,7 +225,9 @@ impl Zab {
     fn on_first_packet(&mut self, from: NodeId, packet: Packet) {
         let Packet::LearnerInfo { accepted, observer, config_version } = packet else {
             // A late packet from a closed connection.
-            return self.out.explain(Decision::Nonsense { from, what: "sender is neither the leader nor a connected learner" });
+            return self
+                .out
+                .explain(Decision::ProtocolViolation { from, what: "sender is neither the leader nor a connected learner" });
         };
 
         match &self.role {
@@ -249,8 +251,9 @@ impl Zab {
 
         // A single bogus value must not exhaust the epoch range.
         if accepted >= EPOCH_MAX || accepted > self.log.accepted().max(crate::EPOCH_FLOOR_MAX) + EPOCH_JUMP_MAX {
-            return self
-                .host(|host| host.drop_learner(from, DropLearnerReason::Nonsense { what: "learner's epoch is out of range" }));
+            return self.host(|host| {
+                host.drop_learner(from, DropLearnerReason::ProtocolViolation { what: "learner's epoch is out of range" })
+            });
         }
 
         self.try_lead(|leader| leader.admit_learner(from, accepted, observer, config_version));
@@ -422,10 +425,10 @@ impl Zab {
 
         // Failures from before this period of service must not affect the next election or synchronization.
         if self.role.is_serving(self.applier.applied()) {
-            self.ballot.reachability = Reachability::default();
-            self.ballot.is_first_election = true;
-            self.ballot.interrupted_sync = None;
-            self.ballot.has_snapshot_timed_out = false;
+            self.election_state.reachability = Reachability::default();
+            self.election_state.is_first_election = true;
+            self.election_state.interrupted_sync = None;
+            self.election_state.has_snapshot_timed_out = false;
         }
 
         // The announcements of `unleased` must precede the probes that `release_reads` sends.

@@ -29,7 +29,7 @@ pub(crate) const ROUND_MAX: i64 = i64::MAX - (1 << 32);
 
 /// The election state that outlasts an election.
 #[derive(Clone, Debug)]
-pub(crate) struct Ballot {
+pub(crate) struct ElectionState {
     /// The logical clock.
     pub(crate) round: i64,
     /// The winning vote of the last election, and its round.
@@ -49,7 +49,7 @@ pub(crate) struct Ballot {
 /// A LOOKING server, with the parts that an election changes. It cannot change the log or the membership.
 pub(crate) struct Election<'a> {
     pub(crate) looking: &'a mut Looking,
-    pub(crate) ballot: &'a mut Ballot,
+    pub(crate) election_state: &'a mut ElectionState,
     pub(crate) polls: &'a mut Polls,
     pub(crate) ensemble: &'a Ensemble,
     pub(crate) log: &'a Log,
@@ -93,7 +93,7 @@ struct ElectionVotes {
     quorum_since: Option<Instant>,
 }
 
-impl Ballot {
+impl ElectionState {
     /// Once an epoch is established, all servers must report it in their notifications (ZOOKEEPER-1732). They start the next
     /// election in the same round.
     pub(crate) fn on_established(&mut self, epoch: u64) {
@@ -108,8 +108,8 @@ impl Looking {
     }
 
     /// This server's current vote. `None` until its round has begun.
-    pub(crate) fn notification(&self, ballot: &Ballot) -> Option<Notification> {
-        Some(self.election.as_ref()?.notification(ballot.round))
+    pub(crate) fn notification(&self, election_state: &ElectionState) -> Option<Notification> {
+        Some(self.election.as_ref()?.notification(election_state.round))
     }
 
     pub(crate) fn has_voted(&self) -> bool {
@@ -180,7 +180,7 @@ impl Election<'_> {
 
     fn begin_round(&mut self) {
         // The logical clock is not persisted. Each election increments it.
-        self.ballot.round = self.ballot.round.saturating_add(1).min(ROUND_MAX);
+        self.election_state.round = self.election_state.round.saturating_add(1).min(ROUND_MAX);
         let initial = self.initial_vote();
 
         // The new notifications will show again which voters are down.
@@ -206,9 +206,9 @@ impl Election<'_> {
         };
 
         self.out.explain(if initial.zxid == -1 {
-            Decision::LooksUntrusted { round: self.ballot.round }
+            Decision::UntrustedElectionStarted { round: self.election_state.round }
         } else {
-            Decision::Looks { round: self.ballot.round, vote: proposal }
+            Decision::ElectionStarted { round: self.election_state.round, vote: proposal }
         });
 
         self.looking.election = Some(election);
@@ -234,7 +234,7 @@ impl Election<'_> {
     /// Sends the vote to all other voters and records it locally (Java loops it through its queue).
     fn broadcast_vote(&mut self) {
         let Some(election) = &mut self.looking.election else { return };
-        let notification = election.notification(self.ballot.round);
+        let notification = election.notification(self.election_state.round);
         let me = self.ensemble.config.id;
         for voter in self.ensemble.lists.voters() {
             if voter != me {
@@ -265,7 +265,7 @@ impl Election<'_> {
         election.interval = (election.interval * 2).min(max);
         election.resend_at = self.now + election.interval;
         if election.quorum_since.is_none() {
-            self.out.explain(Decision::NotEnough { agree, of });
+            self.out.explain(Decision::NoQuorum { agree, of });
         }
         self.resend_vote();
     }
@@ -288,7 +288,7 @@ impl Election<'_> {
 
     fn matching_vote_count(&self) -> usize {
         let Some(election) = &self.looking.election else { return 0 };
-        let expected = election.notification(self.ballot.round);
+        let expected = election.notification(self.election_state.round);
         let agree = ElectionVotes::agree(&election.votes, &expected);
         // Without a candidate, report the votes that this server could get.
         let abstains = election.is_withdrawn && election.proposal == Vote::NONE;
@@ -305,7 +305,7 @@ impl Election<'_> {
             election.decided.remove(&from);
         }
         // Also correct a sender that is in an earlier round. An observer does not do this, because its vote does not count.
-        if notification.state == State::Looking && notification.round < self.ballot.round && self.ensemble.is_voter() {
+        if notification.state == State::Looking && notification.round < self.election_state.round && self.ensemble.is_voter() {
             self.reply_to_stale_vote(from);
         }
 
@@ -317,7 +317,7 @@ impl Election<'_> {
         let Ok(leader) = u64::try_from(notification.vote.leader).map(NodeId) else {
             // The sender has withdrawn, or is an observer without a candidate. If any list makes it a voter, its vote is needed.
             // It ignores lower rounds, so join its round.
-            let later = notification.round > self.ballot.round && self.ensemble.lists.is_voter(from);
+            let later = notification.round > self.election_state.round && self.ensemble.lists.is_voter(from);
             if notification.state == State::Looking && notification.vote == Vote::NONE && later {
                 self.join_round(from, notification.round, Vote::NONE);
             }
@@ -375,7 +375,7 @@ impl Election<'_> {
         }
 
         let round = notification.round;
-        if round < self.ballot.round {
+        if round < self.election_state.round {
             // Java ignores a vote without a candidate, so only a vote for a peer brings it into this round.
             if (self.log.is_repairing() || election.is_withdrawn && !self.polls.sends_polls(from))
                 && proposal == Vote::NONE
@@ -387,7 +387,7 @@ impl Election<'_> {
             return;
         }
 
-        let is_later_round = round > self.ballot.round;
+        let is_later_round = round > self.election_state.round;
         if is_later_round {
             self.join_round(from, round, notification.vote);
         } else if self.ensemble.is_better(notification.vote, proposal) {
@@ -438,8 +438,8 @@ impl Election<'_> {
             return;
         }
 
-        self.out.explain(Decision::JoinedRound { round, left: self.ballot.round, from });
-        self.ballot.round = round;
+        self.out.explain(Decision::JoinedRound { round, left: self.election_state.round, from });
+        self.election_state.round = round;
         self.polls.end_exemptions();
 
         let better = self.ensemble.is_better(vote, initial);
@@ -461,14 +461,14 @@ impl Election<'_> {
         let Some(election) = &mut self.looking.election else { return };
         if election.corrected.get(&peer).is_none_or(|&sent_at| now >= sent_at + interval) {
             election.corrected.insert(peer, now);
-            self.out.notify(peer, election.notification(self.ballot.round));
+            self.out.notify(peer, election.notification(self.election_state.round));
         }
     }
 
     /// Starts the finalize wait if the current vote has a quorum, and ends it early if possible.
     pub(crate) fn count_votes(&mut self) {
         let Some(election) = &mut self.looking.election else { return };
-        let expected = election.notification(self.ballot.round);
+        let expected = election.notification(self.election_state.round);
         if election.proposal == Vote::NONE || !self.ensemble.lists.is_quorum(ElectionVotes::agree(&election.votes, &expected)) {
             election.quorum_since = None;
             return;
@@ -494,7 +494,7 @@ impl Election<'_> {
             let absent =
                 self.ensemble.lists.voters().filter(|id| !election.votes.contains_key(id) && self.is_absent(*id)).count();
             if voted + absent == self.ensemble.lists.voters().count() {
-                self.finalize(FinalizeWaitEndReason::NobodyLeft { voted, absent });
+                self.finalize(FinalizeWaitEndReason::AllVoted { voted, absent });
             }
         }
     }
@@ -502,14 +502,14 @@ impl Election<'_> {
     /// Whether the election need not wait for the vote of `id`. A proxy accepts connections for a leader that has exited, but then
     /// the election link has closed, too.
     fn is_absent(&self, id: NodeId) -> bool {
-        let was_leader = self.ballot.vote.leader == id.0 as i64;
+        let was_leader = self.election_state.vote.leader == id.0 as i64;
         self.polls.has_refused(id) || was_leader && (self.polls.is_silent(id) || self.polls.has_closed(id))
     }
 
     fn finalize(&mut self, reason: FinalizeWaitEndReason) {
         let (agree, of) = (self.matching_vote_count(), self.ensemble.voter_count());
         let Some(election) = &self.looking.election else { return };
-        let (vote, round) = (election.proposal, self.ballot.round);
+        let (vote, round) = (election.proposal, self.election_state.round);
         let leader = NodeId(vote.leader as u64);
         self.out.explain(Decision::Elected { leader, round, agree, of, because: reason });
         self.winner = Some((vote, round));
@@ -518,7 +518,8 @@ impl Election<'_> {
     /// Handles the notification of a peer that has finished its election and now follows or leads (`receivedFollowingNotification`,
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
-        let (me, round, may_lead) = (self.ensemble.id(), self.ballot.round, self.log.is_trusted() && self.ensemble.is_voter());
+        let (me, round, may_lead) =
+            (self.ensemble.id(), self.election_state.round, self.log.is_trusted() && self.ensemble.is_voter());
         // An established leader reports its own epoch, but the zxid with which it was elected (ZOOKEEPER-1732). So does a new leader
         // that lacks that epoch's transactions. Once this server has accepted a later epoch, it can follow neither.
         let Vote { epoch, zxid, .. } = notification.vote;

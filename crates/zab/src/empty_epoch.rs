@@ -60,8 +60,8 @@ impl Leader<'_> {
             return Ok(());
         }
 
-        let heard = self.ensemble.count_voters(|id, me| me || self.leading.acked(id) >= position);
-        Err(StepDownReason::QuorumLost { heard, of: self.ensemble.voter_count(), lasted })
+        let active = self.ensemble.count_voters(|id, me| me || self.leading.acked(id) >= position);
+        Err(StepDownReason::QuorumLost { active, of: self.ensemble.voter_count(), lasted })
     }
 
     /// Repeats the request after half a tick until there is a proposal, because the driver may drop it.
@@ -73,6 +73,7 @@ impl Leader<'_> {
         let Some(request) = self.links.empty_write.clone() else { return };
 
         self.leading.empty_write_at = self.now + self.ensemble.config.tick / 2;
-        self.out.push(Output::Told { from, note: SideMessage::Request(Vec::from([(EntryKind::Command, request)])) });
+        self.out
+            .push(Output::SideMessageReceived { from, note: SideMessage::Request(Vec::from([(EntryKind::Command, request)])) });
     }
 }

@@ -33,7 +33,7 @@ pub(crate) struct Ensemble {
 
 impl Ensemble {
     pub(crate) fn new(config: Config, memberships: Option<Memberships>, log: &Log) -> Ensemble {
-        let lists = ServerLists::new(config.id, config.configuration.clone(), config.earlier.clone());
+        let lists = ServerLists::new(config.id, config.configuration.clone(), config.previous_configurations.clone());
         let mut ensemble = Ensemble {
             config,
             observer_config: ObserverConfig::default(),

@@ -46,8 +46,8 @@ impl Follower<'_> {
     /// Requests a snapshot instead of leaving the leader, if `reason` is a rejected packet of a DIFF or TRUNC.
     pub(crate) fn fall_back_or_leave(&mut self, reason: LeaveReason) -> Result<(), LeaveReason> {
         match reason {
-            LeaveReason::Nonsense { what } if self.following.may_fall_back() => {
-                self.out.explain(Decision::Nonsense { from: self.following.leader, what });
+            LeaveReason::ProtocolViolation { what } if self.following.may_fall_back() => {
+                self.out.explain(Decision::ProtocolViolation { from: self.following.leader, what });
                 self.request_snapshot(self.log.last())
             }
             _ => Err(reason),
@@ -56,7 +56,7 @@ impl Follower<'_> {
 
     /// Whether the previous DIFF or TRUNC from this leader ended at the current position too.
     pub(crate) fn is_sync_stuck(&self) -> bool {
-        self.following.interrupted_sync(self.log.last()).is_some_and(|sync| self.ballot.interrupted_sync == Some(sync))
+        self.following.interrupted_sync(self.log.last()).is_some_and(|sync| self.election_state.interrupted_sync == Some(sync))
     }
 
     /// Reconnects in order to request a snapshot.
@@ -65,7 +65,7 @@ impl Follower<'_> {
         let applied = self.applier.applied_or_applying();
         let leader = self.following.leader;
         if self.following.wants_snapshot {
-            return Err(LeaveReason::Nonsense { what: "received DIFF or TRUNC after reporting an empty log" });
+            return Err(LeaveReason::ProtocolViolation { what: "received DIFF or TRUNC after reporting an empty log" });
         }
 
         self.following.wants_snapshot = true;

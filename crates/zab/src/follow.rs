@@ -1,7 +1,7 @@
 //! The learner's side of connecting and discovery (`Learner.connectToLeader`, `Learner.registerWithLeader`; Zab paper, steps f.1.1 and f.1.2).
 
 use crate::apply::Applier;
-use crate::election::Ballot;
+use crate::election::ElectionState;
 use crate::ensemble::Ensemble;
 use crate::links::LearnerLinks;
 use crate::log::Log;
@@ -70,7 +70,7 @@ pub(crate) struct Follower<'a> {
     pub(crate) out: &'a mut Outputs,
     pub(crate) now: Instant,
     pub(crate) applier: &'a Applier,
-    pub(crate) ballot: &'a Ballot,
+    pub(crate) election_state: &'a ElectionState,
     pub(crate) polls: &'a crate::poll::Polls,
 }
 
@@ -208,13 +208,15 @@ impl Follower<'_> {
             Packet::Revalidate(note) => self.on_revalidate(from, note),
             Packet::Sync => self.on_sync(from),
             Packet::Activate { position } => self.on_activate(position)?,
-            Packet::Snapshot { .. } => return Err(LeaveReason::Nonsense { what: "received SNAP without snapshot data" }),
+            Packet::Snapshot { .. } => {
+                return Err(LeaveReason::ProtocolViolation { what: "received SNAP without snapshot data" });
+            }
             Packet::LearnerInfo { .. }
             | Packet::AckEpoch { .. }
             | Packet::Ack { .. }
             | Packet::Request(_)
             | Packet::SyncRequest => {
-                return Err(LeaveReason::Nonsense { what: "received a learner-only packet from the leader" });
+                return Err(LeaveReason::ProtocolViolation { what: "received a learner-only packet from the leader" });
             }
         }
         Ok(())
@@ -296,10 +298,10 @@ impl Follower<'_> {
         let (accepted, current) = (self.log.accepted(), self.log.current());
         let last = self.log.is_trusted().then_some(self.log.last());
         if self.following.stage != Stage::Discovery {
-            return Err(LeaveReason::Nonsense { what: "unexpected LEADERINFO" });
+            return Err(LeaveReason::ProtocolViolation { what: "unexpected LEADERINFO" });
         }
         if epoch > EPOCH_MAX.min(accepted.max(crate::EPOCH_FLOOR_MAX) + EPOCH_JUMP_MAX) {
-            return Err(LeaveReason::Nonsense { what: "leader's epoch is out of range" });
+            return Err(LeaveReason::ProtocolViolation { what: "leader's epoch is out of range" });
         }
         if epoch < accepted {
             return Err(LeaveReason::OldEpoch { theirs: epoch, accepted });
@@ -314,7 +316,7 @@ impl Follower<'_> {
 
         // Refresh the leader's view of our server lists, which may stem from a delayed notification or from a clone of this
         // server. Only the process that the leader accepted reaches this point.
-        self.out.notify(leader, self.following.notification(self.ensemble, self.ballot));
+        self.out.notify(leader, self.following.notification(self.ensemble, self.election_state));
 
         // Accepting an epoch counts only once: an earlier acceptance may have gone to another leader.
         let current = (epoch > accepted).then_some(current);
@@ -324,7 +326,7 @@ impl Follower<'_> {
         }
 
         let ack = if self.log.is_repairing() {
-            self.log.repair_ack_epoch(self.ballot.vote, epoch > accepted)
+            self.log.repair_ack_epoch(self.election_state.vote, epoch > accepted)
         } else {
             Packet::AckEpoch { current, last }
         };

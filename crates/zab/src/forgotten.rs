@@ -100,7 +100,7 @@ impl Zab {
             shown: SmallMap::new(),
             epochs: EpochHistory::default(),
             peer_epochs: SmallMap::new(),
-            process: self.rng.clone().draw() as u32,
+            process: self.rng.clone().next_u64() as u32,
             evidence: None,
             is_loss_accepted: false,
             has_quorum_forgotten: false,

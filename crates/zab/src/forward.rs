@@ -53,10 +53,10 @@ impl Follower<'_> {
             SessionMessage::Revalidated { session, .. } if self.following.stage == Stage::Serving => {
                 match self.following.hosted.complete_revalidation(session) {
                     Some(observer) => self.reply_to_observer(observer, Packet::Revalidate(message)),
-                    None => self.out.push(Output::Told { from, note: SideMessage::Sessions(message) }),
+                    None => self.out.push(Output::SideMessageReceived { from, note: SideMessage::Sessions(message) }),
                 }
             }
-            _ => self.out.explain(Decision::Nonsense { from, what: "unexpected REVALIDATE" }),
+            _ => self.out.explain(Decision::ProtocolViolation { from, what: "unexpected REVALIDATE" }),
         }
     }
 }

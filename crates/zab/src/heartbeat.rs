@@ -98,14 +98,14 @@ fn check_active_quorum(
         return Ok(());
     }
 
-    let heard = ensemble.config.configuration.voters.iter().filter(|&&id| is_active(id)).count();
+    let active = ensemble.config.configuration.voters.iter().filter(|&&id| is_active(id)).count();
     let inactive = leading.learners.values().filter(|learner| learner.is_participant && !learner.is_active(&ensemble.config));
     let lasted = inactive.map(|learner| now.since(learner.last_contact)).min();
     let lasted = lasted.unwrap_or(ensemble.config.heartbeat_interval() * (NO_QUORUM_HEARTBEATS - 1));
 
     // This server probably has the best vote, which must not spread; see `election::withdrawal`.
     ensemble.lists.voters().filter(|&id| !is_active(id)).for_each(|id| polls.mark_silent(id));
-    Err(StepDownReason::QuorumLost { heard, of, lasted })
+    Err(StepDownReason::QuorumLost { active, of, lasted })
 }
 
 /// Steps down before the epoch is established if the voters that elected this server are gone, and another voter is reachable

@@ -198,9 +198,10 @@ impl Leader<'_> {
                 self.on_side_message(from, SideMessage::Request(Vec::from([(consensus::EntryKind::Command, request)])));
             }
             Packet::SyncRequest => self.on_sync_request(from),
-            _ => self
-                .host()
-                .drop_learner(from, DropLearnerReason::Nonsense { what: "received a leader-only packet from a learner" }),
+            _ => self.host().drop_learner(
+                from,
+                DropLearnerReason::ProtocolViolation { what: "received a leader-only packet from a learner" },
+            ),
         }
         Ok(())
     }
@@ -222,7 +223,7 @@ impl Leader<'_> {
         // the next election; we step down to start a higher epoch.
         if self.leading.epoch.is_some_and(|epoch| accepted > epoch) {
             self.ensemble.raise_epoch_floor(accepted);
-            return Err(StepDownReason::PromisedElsewhere { peer: from, accepted });
+            return Err(StepDownReason::HigherEpoch { peer: from, accepted });
         }
 
         // `LearnerHandler.run`: "Follower is ahead of the leader". This server learns the newer configuration in the next
@@ -230,10 +231,10 @@ impl Leader<'_> {
         if self.ensemble.is_reconfigurable() && config_version > self.ensemble.config.configuration_version {
             let version = Position::from_zxid(config_version);
             if self.leading.is_established() || self.ensemble.lists.weight(from) == 0 {
-                self.host().drop_learner(from, DropLearnerReason::LaterList { version });
+                self.host().drop_learner(from, DropLearnerReason::NewerConfiguration { version });
                 return Ok(());
             }
-            return Err(StepDownReason::OldList { peer: from, version });
+            return Err(StepDownReason::StaleConfiguration { peer: from, version });
         }
 
         self.leading.looking.remove(&from);
@@ -260,7 +261,7 @@ impl Leader<'_> {
         let has_room = self.log.last().index < self.ensemble.config.epoch_entries_max;
         // Any epoch above those of the quorum will do, so it can also skip those that a restore has lost.
         let floor = self.ensemble.restore_floor;
-        let epoch = if self.ensemble.config.goes_on && has_room && floor == 0 {
+        let epoch = if self.ensemble.config.standalone && has_room && floor == 0 {
             self.leading.highest_accepted
         } else {
             self.leading.highest_accepted.max(floor) + 1
@@ -299,13 +300,13 @@ impl Leader<'_> {
         let Some(epoch) = self.leading.epoch else { return Ok(()) };
 
         let Some(learner) = self.leading.learners.get_mut(&from).filter(|learner| learner.stage == Stage::AckEpoch) else {
-            self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected ACKEPOCH" });
+            self.host().drop_learner(from, DropLearnerReason::ProtocolViolation { what: "unexpected ACKEPOCH" });
             return Ok(());
         };
         if current.is_some_and(|current| current > epoch) || last.is_some_and(|last| last.epoch > epoch) {
             self.host().drop_learner(
                 from,
-                DropLearnerReason::Nonsense { what: "learner has data from an epoch after its acceptedEpoch" },
+                DropLearnerReason::ProtocolViolation { what: "learner has data from an epoch after its acceptedEpoch" },
             );
             return Ok(());
         }

@@ -1,6 +1,6 @@
 //! A leader's timers: pings, limits and timeouts (`Leader.lead`'s loop, `LearnerHandler.SyncLimitCheck`).
 
-use crate::election::Ballot;
+use crate::election::ElectionState;
 use crate::ensemble::Ensemble;
 use crate::lead::{Leader, Leading};
 use crate::log::Log;
@@ -41,7 +41,7 @@ impl Leader<'_> {
             EpochPhase::AckEpoch => me || self.leading.learners.get(&id).is_some_and(|learner| learner.stage.has_accepted()),
             EpochPhase::NewLeader => me || self.leading.has_history(id),
         });
-        Err(StepDownReason::NotEnoughCame { step: phase, came: completed, of: self.ensemble.voter_count(), waited })
+        Err(StepDownReason::QuorumTimeout { step: phase, came: completed, of: self.ensemble.voter_count(), waited })
     }
 
     fn drop_unresponsive_learners(&mut self) {
@@ -92,7 +92,7 @@ impl Leader<'_> {
         } else if full_tick {
             let reachable = self.ensemble.count_voters(in_contact);
             let elapsed = self.now.since(self.leading.quorum_at);
-            return Err(StepDownReason::QuorumLost { heard: reachable, of: self.ensemble.voter_count(), lasted: elapsed });
+            return Err(StepDownReason::QuorumLost { active: reachable, of: self.ensemble.voter_count(), lasted: elapsed });
         }
 
         if !self.ensemble.lists.is_voter(self.ensemble.id()) {
@@ -186,14 +186,14 @@ pub(crate) fn leading_deadline(leading: &Leading, config: &Config, log: &Log, no
 pub(crate) fn on_voter_looking(
     leading: &mut Leading,
     ensemble: &Ensemble,
-    ballot: &Ballot,
+    election_state: &ElectionState,
     voter: NodeId,
     notification: Notification,
 ) {
     // Votes from an untrusted database are ignored.
-    let is_counted = notification.round == ballot.vote_round && notification.vote.zxid != -1;
-    let prefers_another = is_counted && ensemble.is_better(notification.vote, ballot.vote);
-    let is_later = notification.round > ballot.vote_round;
+    let is_counted = notification.round == election_state.vote_round && notification.vote.zxid != -1;
+    let prefers_another = is_counted && ensemble.is_better(notification.vote, election_state.vote);
+    let is_later = notification.round > election_state.vote_round;
     if (is_later || prefers_another && !leading.is_established()) && !leading.learners.contains_key(&voter) {
         leading.looking.insert(voter);
     }
@@ -201,8 +201,8 @@ pub(crate) fn on_voter_looking(
 
 /// Forgets that a voter was LOOKING once it has joined this new leader. If it then fails to connect, `election::reachability`
 /// must see that, or this server would be elected again.
-pub(crate) fn on_voter_decided(leading: &mut Leading, ballot: &Ballot, voter: NodeId, notification: Notification) {
-    let has_joined = notification.vote.leader == ballot.vote.leader && notification.round == ballot.vote_round;
+pub(crate) fn on_voter_decided(leading: &mut Leading, election_state: &ElectionState, voter: NodeId, notification: Notification) {
+    let has_joined = notification.vote.leader == election_state.vote.leader && notification.round == election_state.vote_round;
     if has_joined && !leading.is_established() {
         leading.looking.remove(&voter);
     }

@@ -203,7 +203,7 @@ use alloc::vec::Vec;
 use apply::Applier;
 use consensus::{Configuration, Consensus, HardState, Input, Instant, MonitoredLeader, NodeId, Output, Position, Rng};
 use core::time::Duration;
-use election::{Ballot, Looking, Reachability};
+use election::{ElectionState, Looking, Reachability};
 use ensemble::Ensemble;
 use ensemble::memberships::Memberships;
 use forgotten::LossDetector;
@@ -242,7 +242,7 @@ pub struct Zab {
     log: Log,
     applier: Applier,
     read_only: ReadOnlyMode,
-    ballot: Ballot,
+    election_state: ElectionState,
     polls: Polls,
     masters: MasterSelector,
     links: LearnerLinks,
@@ -273,7 +273,7 @@ impl Zab {
     /// The repair ends with the first `Persist` after `Input::Installed` whose hard state has two equal epochs. Until that write is
     /// durable, the driver must use this constructor at every restart.
     pub fn repairing(config: Config, hard_state: HardState, bound: Position, seed: u64, now: Instant) -> Zab {
-        let recovered = Recovered { promise: hard_state, trusted: false, ..Recovered::default() };
+        let recovered = Recovered { hard_state, trusted: false, ..Recovered::default() };
         // Java names a snapshot after the start of an epoch, which every server of that currentEpoch has reached.
         let is_implied = bound == Position::new(hard_state.current, 0);
         Zab::start(config, recovered, Some(if is_implied { Position::ZERO } else { bound }), seed, now)
@@ -283,7 +283,7 @@ impl Zab {
         let memberships = config
             .reconfiguration
             .as_ref()
-            .map(|setup| Memberships::new(setup, recovered.promise, repair_bound.unwrap_or(recovered.last), &recovered.tail));
+            .map(|setup| Memberships::new(setup, recovered.hard_state, repair_bound.unwrap_or(recovered.last), &recovered.tail));
         let log = Log::new(recovered, repair_bound);
 
         Zab {
@@ -297,7 +297,7 @@ impl Zab {
             out: Outputs::new(log.accepted()),
             log,
             read_only: ReadOnlyMode::disabled(now),
-            ballot: Ballot {
+            election_state: ElectionState {
                 round: 0,
                 vote: Vote::NONE,
                 vote_round: 0,
@@ -488,7 +488,7 @@ impl Consensus for Zab {
         broadcast::next_position(leading, self.config(), &self.log, self.applied(), self.now)
     }
 
-    fn is_sure(&self) -> bool {
+    fn is_role_confirmed(&self) -> bool {
         // After a pause, wait for ping replies, which carry the followers' session keep-alives.
         let has_resumed = self.resumed_at == Instant::ZERO || self.now.since(self.resumed_at) >= self.config().tick / 2;
         let is_cut_off = matches!(&self.role, RoleState::Leading(leading) if self.now < leading.timers_resume_at);

@@ -62,14 +62,14 @@ impl LearnerLinks {
         let waited = config.connect_timeout();
         let expired = self.early.iter().filter(|(_, early)| now.since(early.since) >= waited);
         for peer in expired.map(|(&peer, _)| peer).collect::<Vec<_>>() {
-            self.reject_learner(out, peer, DropLearnerReason::CameTooEarly { waited });
+            self.reject_learner(out, peer, DropLearnerReason::NotElected { waited });
         }
     }
 
     /// Disconnects a peer that treats this server as its leader.
     pub(crate) fn reject_learner(&mut self, out: &mut Outputs, peer: NodeId, reason: DropLearnerReason) {
         self.early.remove(&peer);
-        out.explain(Decision::Dismissed { learner: peer, because: reason });
+        out.explain(Decision::LearnerDropped { learner: peer, because: reason });
         out.disconnect(peer);
     }
 }

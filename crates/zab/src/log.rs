@@ -39,17 +39,17 @@ pub(crate) struct Log {
 
 impl Log {
     pub(crate) fn new(recovered: Recovered, repair_bound: Option<Position>) -> Log {
-        let Recovered { promise, snapshot, last, tail, before, trusted } = recovered;
+        let Recovered { hard_state, snapshot, last, tail, before, trusted } = recovered;
         let history = LogTail::new(before, tail);
         assert_eq!(history.last(), last, "recovered tail must end at the last log position");
         assert!(snapshot <= last, "snapshot {snapshot} is past the last position {last}");
 
         // The epoch files may be missing (Java recreates them from the last zxid). currentEpoch may also lag the log after a
         // crash between the two fsyncs; the stored currentEpoch remains authoritative in that case.
-        let accepted = promise.epoch.max(promise.current).max(last.epoch);
+        let accepted = hard_state.epoch.max(hard_state.current).max(last.epoch);
         Log {
             accepted,
-            current: promise.current,
+            current: hard_state.current,
             history,
             disk: PersistTracker::new(last),
             committed: snapshot,

@@ -79,13 +79,15 @@ impl Follower<'_> {
 
         // `LearnerHandler.run`: "Follower is ahead of the leader".
         if self.ensemble.is_reconfigurable() && config_version > self.ensemble.config.configuration_version {
-            return self.host().drop_learner(from, DropLearnerReason::LaterList { version: Position::from_zxid(config_version) });
+            return self
+                .host()
+                .drop_learner(from, DropLearnerReason::NewerConfiguration { version: Position::from_zxid(config_version) });
         }
         let epoch = self.following.epoch;
         if accepted > epoch {
             return self.host().drop_learner(
                 from,
-                DropLearnerReason::Nonsense { what: "observer has accepted a later epoch than this server" },
+                DropLearnerReason::ProtocolViolation { what: "observer has accepted a later epoch than this server" },
             );
         }
 
@@ -121,7 +123,7 @@ impl Follower<'_> {
                     observer.acked_bytes = self.log.history().bytes_upto(last);
                 }
 
-                // Forward immediately: after a pause, the leader waits for keep-alives only until its second ping (`is_sure`).
+                // Forward immediately: after a pause, the leader waits for keep-alives only until its second ping (`is_role_confirmed`).
                 // Java buffers them until that ping.
                 if !self.unleased.on_lease_report(&self.ensemble.config, self.now, Some(observer), last, &touched)
                     && !touched.is_empty()
@@ -138,7 +140,9 @@ impl Follower<'_> {
                 self.following.hosted.track_revalidation(session, Some(requester));
                 self.out.send(leader, Packet::Revalidate(note));
             }
-            _ => self.host().drop_learner(from, DropLearnerReason::Nonsense { what: "unexpected packet from an observer" }),
+            _ => self
+                .host()
+                .drop_learner(from, DropLearnerReason::ProtocolViolation { what: "unexpected packet from an observer" }),
         }
     }
 

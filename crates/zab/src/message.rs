@@ -129,7 +129,7 @@ pub enum Packet {
     },
     /// A session validation request or its reply: REVALIDATE. Never carries `SessionMessage::Touched`.
     Revalidate(SessionMessage),
-    /// A client's write, for the leader to propose: REQUEST. The bytes are those of `Input::Tell`.
+    /// A client's write, for the leader to propose: REQUEST. The bytes are those of `Input::SendSideMessage`.
     Request(Bytes),
     /// Requests a SYNC once all current proposals are committed: REQUEST of type sync.
     SyncRequest,

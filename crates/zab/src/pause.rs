@@ -67,6 +67,6 @@ pub(crate) fn detect_pause(
     };
 
     disk.clamp_write_ages(serving, now);
-    out.explain(Decision::WasAway { lasted: overdue });
+    out.explain(Decision::Paused { lasted: overdue });
     true
 }

@@ -177,7 +177,7 @@ impl Follower<'_> {
             Some(SyncRequester::Client(id)) => self.following.ready.push_back((id, committed)),
             // All locally committed entries were already sent to the observer (`FollowerZooKeeperServer.sync`).
             Some(SyncRequester::Observer(observer)) => self.reply_to_observer(observer, Packet::Sync),
-            None => self.out.explain(Decision::Nonsense { from, what: "unsolicited SYNC" }),
+            None => self.out.explain(Decision::ProtocolViolation { from, what: "unsolicited SYNC" }),
         }
     }
 }

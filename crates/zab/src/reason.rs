@@ -14,8 +14,7 @@ pub enum FinalizeWaitEndReason {
     },
     /// No better vote is possible: every voter has voted in this round, refuses connections on its election port, or is the
     /// leader that has just failed.
-    #[doc(alias = "AllVoted")]
-    NobodyLeft {
+    AllVoted {
         /// The number of voters that have voted.
         voted: usize,
         /// The number of voters that are down or unreachable.
@@ -68,13 +67,12 @@ pub enum LeaveReason {
         accepted: u64,
     },
     /// A reconfig designated a different leader.
-    #[doc(alias = "LeadershipTransfer")]
-    HandsOver {
+    LeadershipTransfer {
         /// The next leader.
         to: NodeId,
     },
     /// A reconfig changed the server from observer to participant or vice versa. The server reconnects in its new role.
-    OtherPart,
+    LearnerTypeChanged,
     /// The server no longer requires the voters that its list omits, or its leader belongs to a separate ensemble.
     Separated,
     /// The local disk is stalled.
@@ -88,16 +86,15 @@ pub enum LeaveReason {
         committed: Position,
     },
     /// The leader violated the protocol.
-    #[doc(alias = "ProtocolViolation")]
-    Nonsense {
+    ProtocolViolation {
         /// A description of the violation.
         what: &'static str,
     },
 }
 
 impl LeaveReason {
-    /// Preferred name of [`Self::OtherPart`].
-    pub const ROLE_CHANGED: Self = Self::OtherPart;
+    /// Preferred name of [`Self::LearnerTypeChanged`].
+    pub const ROLE_CHANGED: Self = Self::LearnerTypeChanged;
 }
 
 /// Why a leader stopped leading.
@@ -106,15 +103,14 @@ pub enum StepDownReason {
     /// The leader lost contact with a quorum.
     QuorumLost {
         /// The number of reachable voters, including the leader.
-        heard: usize,
+        active: usize,
         /// The number of voters.
         of: usize,
         /// Time since the last contact with a quorum.
         lasted: Duration,
     },
     /// A phase of epoch establishment timed out without a quorum.
-    #[doc(alias = "QuorumTimeout")]
-    NotEnoughCame {
+    QuorumTimeout {
         /// The phase that timed out.
         step: EpochPhase,
         /// The number of voters that completed the phase, including the leader.
@@ -143,8 +139,7 @@ pub enum StepDownReason {
         mine: (u64, Position),
     },
     /// A peer has accepted a later epoch than the leader's, so it cannot follow until an election starts a higher one.
-    #[doc(alias = "HigherEpoch")]
-    PromisedElsewhere {
+    HigherEpoch {
         /// The server.
         peer: NodeId,
         /// The peer's acceptedEpoch.
@@ -168,16 +163,14 @@ pub enum StepDownReason {
         by: NodeId,
     },
     /// A peer has a newer configuration. Only a server that knows that configuration may lead.
-    #[doc(alias = "StaleConfiguration")]
-    OldList {
+    StaleConfiguration {
         /// The server.
         peer: NodeId,
         /// The peer's configuration version.
         version: Position,
     },
     /// `Input::TransferLeadership` requested a leadership transfer.
-    #[doc(alias = "LeadershipTransfer")]
-    HandsOver {
+    LeadershipTransfer {
         /// The successor that the leader will vote for; `None` if no server is eligible.
         to: Option<NodeId>,
     },
@@ -200,8 +193,7 @@ pub enum DropLearnerReason {
     /// This server is not the leader.
     DoesNotLead,
     /// The learner connected during an election that this server did not win in time.
-    #[doc(alias = "NotElected")]
-    CameTooEarly {
+    NotElected {
         /// The time waited.
         waited: Duration,
     },
@@ -211,8 +203,7 @@ pub enum DropLearnerReason {
         theirs: (u64, Position),
     },
     /// The learner has a newer configuration than the leader.
-    #[doc(alias = "NewerConfiguration")]
-    LaterList {
+    NewerConfiguration {
         /// The learner's configuration version.
         version: Position,
     },
@@ -241,8 +232,7 @@ pub enum DropLearnerReason {
     /// The snapshot did not reach the learner.
     SnapshotLost,
     /// The learner violated the protocol.
-    #[doc(alias = "ProtocolViolation")]
-    Nonsense {
+    ProtocolViolation {
         /// A description of the violation.
         what: &'static str,
     },
@@ -252,8 +242,8 @@ impl fmt::Display for FinalizeWaitEndReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             FinalizeWaitEndReason::Silence { lasted } => write!(f, "no better vote arrived within {}", DurationDisplay(*lasted)),
-            FinalizeWaitEndReason::NobodyLeft { voted, absent: 0 } => write!(f, "all {voted} have voted"),
-            FinalizeWaitEndReason::NobodyLeft { voted, absent } => {
+            FinalizeWaitEndReason::AllVoted { voted, absent: 0 } => write!(f, "all {voted} have voted"),
+            FinalizeWaitEndReason::AllVoted { voted, absent } => {
                 write!(f, "no better vote is possible: {voted} voted, {absent} unreachable")
             }
         }
@@ -280,7 +270,7 @@ impl fmt::Display for LeaveReason {
             LeaveReason::DiskStuck { lasted } => {
                 write!(f, "local transaction log write pending for {}", DurationDisplay(*lasted))
             }
-            LeaveReason::HandsOver { to: NodeId(to) } => write!(f, "reconfig designated server {to} as leader"),
+            LeaveReason::LeadershipTransfer { to: NodeId(to) } => write!(f, "reconfig designated server {to} as leader"),
             &LeaveReason::ROLE_CHANGED => f.write_str("reconfig changed this server's role, reconnecting"),
             LeaveReason::Separated => f.write_str("the ensemble has separated from the omitted servers"),
             LeaveReason::OldEpoch { theirs, accepted } => {
@@ -289,7 +279,7 @@ impl fmt::Display for LeaveReason {
             LeaveReason::Diverged { committed } => {
                 write!(f, "the leader's history lacks the committed transaction {}", ZxidDisplay(*committed))
             }
-            LeaveReason::Nonsense { what } => f.write_str(what),
+            LeaveReason::ProtocolViolation { what } => f.write_str(what),
         }
     }
 }
@@ -297,10 +287,10 @@ impl fmt::Display for LeaveReason {
 impl fmt::Display for StepDownReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            StepDownReason::QuorumLost { heard, of, lasted } => {
-                write!(f, "only {heard} of {of} voters active in the last {}", DurationDisplay(*lasted))
+            StepDownReason::QuorumLost { active, of, lasted } => {
+                write!(f, "only {active} of {of} voters active in the last {}", DurationDisplay(*lasted))
             }
-            StepDownReason::NotEnoughCame { step, came, of, waited } => {
+            StepDownReason::QuorumTimeout { step, came, of, waited } => {
                 write!(f, "only {came} of {of} voters {step} within {}", DurationDisplay(*waited))
             }
             StepDownReason::VoterLooksElsewhere { voter: NodeId(voter), connected, of } => {
@@ -310,18 +300,18 @@ impl fmt::Display for StepDownReason {
                 write!(f, "follower {follower} is ahead, at epoch {} zxid {}", theirs.0, ZxidDisplay(theirs.1))?;
                 write!(f, " (local: epoch {} zxid {})", mine.0, ZxidDisplay(mine.1))
             }
-            StepDownReason::PromisedElsewhere { peer: NodeId(peer), accepted } => {
+            StepDownReason::HigherEpoch { peer: NodeId(peer), accepted } => {
                 write!(f, "server {peer} has accepted epoch {accepted}, so a higher epoch is required")
             }
             StepDownReason::DiskStuck { lasted } => write!(f, "transaction log write pending for {}", DurationDisplay(*lasted)),
             StepDownReason::EpochFull { last } => write!(f, "zxid counter exhausted at {}", ZxidDisplay(*last)),
             StepDownReason::Separated => f.write_str("the ensemble has separated from the omitted servers"),
             StepDownReason::Replaced { by: NodeId(by) } => write!(f, "reconfig designated server {by} as leader"),
-            StepDownReason::OldList { peer: NodeId(peer), version } => {
+            StepDownReason::StaleConfiguration { peer: NodeId(peer), version } => {
                 write!(f, "server {peer} has the newer configuration {}", ZxidDisplay(*version))
             }
-            StepDownReason::HandsOver { to: Some(NodeId(to)) } => write!(f, "transferring leadership to {to}"),
-            StepDownReason::HandsOver { to: None } => f.write_str("transferring leadership"),
+            StepDownReason::LeadershipTransfer { to: Some(NodeId(to)) } => write!(f, "transferring leadership to {to}"),
+            StepDownReason::LeadershipTransfer { to: None } => f.write_str("transferring leadership"),
         }
     }
 }
@@ -340,13 +330,13 @@ impl fmt::Display for DropLearnerReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DropLearnerReason::DoesNotLead => f.write_str("this server is not the leader"),
-            DropLearnerReason::CameTooEarly { waited } => {
+            DropLearnerReason::NotElected { waited } => {
                 write!(f, "this server was not elected within {}", DurationDisplay(*waited))
             }
             DropLearnerReason::Ahead { theirs } => {
                 write!(f, "learner is ahead, at epoch {} zxid {}, but not eligible to lead", theirs.0, ZxidDisplay(theirs.1))
             }
-            DropLearnerReason::LaterList { version } => {
+            DropLearnerReason::NewerConfiguration { version } => {
                 write!(f, "learner has the newer configuration {}", ZxidDisplay(*version))
             }
             DropLearnerReason::Silence { lasted } => write!(f, "no message for {}", DurationDisplay(*lasted)),
@@ -358,7 +348,7 @@ impl fmt::Display for DropLearnerReason {
                 write!(f, "transactions after {} are no longer in the log", ZxidDisplay(*after))
             }
             DropLearnerReason::SnapshotLost => f.write_str("snapshot transfer failed"),
-            DropLearnerReason::Nonsense { what } => f.write_str(what),
+            DropLearnerReason::ProtocolViolation { what } => f.write_str(what),
         }
     }
 }

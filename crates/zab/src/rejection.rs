@@ -5,7 +5,7 @@
 //! rejection on, the server therefore delays rejoining. It still votes and follows any other leader, so the backoff never delays
 //! an election.
 
-use crate::election::{Ballot, CONNECT_POLLS, Election};
+use crate::election::{CONNECT_POLLS, Election, ElectionState};
 use crate::follow::{Following, Stage};
 use crate::{Config, Decision};
 use consensus::{Instant, NodeId};
@@ -25,15 +25,15 @@ impl Election<'_> {
     /// Returns the end of the backoff for `leader`, if one is active, and schedules the retry.
     pub(crate) fn defer_rejoin(&mut self, leader: NodeId) -> Option<Instant> {
         let RejoinBackoff { times, until, .. } =
-            self.ballot.rejoin_backoff.filter(|backoff| backoff.leader == leader && backoff.until > self.now)?;
+            self.election_state.rejoin_backoff.filter(|backoff| backoff.leader == leader && backoff.until > self.now)?;
         if self.schedule_rejoin(until) {
-            self.out.explain(Decision::KeepsAway { leader, times, pause: until.since(self.now) });
+            self.out.explain(Decision::Backoff { leader, times, pause: until.since(self.now) });
         }
         Some(until)
     }
 }
 
-impl Ballot {
+impl ElectionState {
     /// Computes the backoff on leaving a leader. `None` if the connection was healthy.
     pub(crate) fn next_backoff(&self, following: &Following, config: &Config, now: Instant) -> Option<RejoinBackoff> {
         let (leader, max) = (following.elected, backoff_max(config));

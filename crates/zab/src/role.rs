@@ -55,14 +55,15 @@ impl RoleState {
 impl Zab {
     /// Runs `work` if this server is looking for a leader, and acts on the result if that ends the election.
     pub(crate) fn elect(&mut self, work: impl FnOnce(&mut Election<'_>)) {
-        let Zab { role: RoleState::Looking(looking), ballot, polls, ensemble, log, out, now, handover, applier, .. } = self
+        let Zab { role: RoleState::Looking(looking), election_state, polls, ensemble, log, out, now, handover, applier, .. } =
+            self
         else {
             return;
         };
 
         let successor_vote = &mut handover.successor_vote;
         let mut election =
-            Election { looking, ballot, polls, ensemble, log, applier, out, now: *now, successor_vote, winner: None };
+            Election { looking, election_state, polls, ensemble, log, applier, out, now: *now, successor_vote, winner: None };
         work(&mut election);
 
         if let Some((vote, round)) = election.winner {
@@ -80,7 +81,7 @@ impl Zab {
 
         if !was_established && let Some(epoch) = self.role.established() {
             self.polls.reset(Instant::NEVER);
-            self.ballot.on_established(epoch);
+            self.election_state.on_established(epoch);
         }
         Some(result)
     }
@@ -92,14 +93,15 @@ impl Zab {
 
     /// Runs `work` if this server follows a leader.
     pub(crate) fn follow<T>(&mut self, work: impl FnOnce(&mut Follower<'_>) -> T) -> Option<T> {
-        let Zab { role, ensemble, log, links, unleased, out, now, applier, ballot, polls, .. } = self;
+        let Zab { role, ensemble, log, links, unleased, out, now, applier, election_state, polls, .. } = self;
         let RoleState::Following(following) = role else { return None };
 
         let had_up_to_date = following.stage == follow::Stage::Serving;
-        let result = work(&mut Follower { following, ensemble, log, links, unleased, out, now: *now, applier, ballot, polls });
+        let result =
+            work(&mut Follower { following, ensemble, log, links, unleased, out, now: *now, applier, election_state, polls });
 
         if !had_up_to_date && following.stage == follow::Stage::Serving {
-            ballot.on_established(following.epoch);
+            election_state.on_established(following.epoch);
         }
         Some(result)
     }
@@ -113,8 +115,10 @@ impl Zab {
 
     /// Runs `work` if this server follows a leader.
     pub(crate) fn monitor<T>(&mut self, work: impl FnOnce(&mut Monitor<'_>) -> T) -> Option<T> {
-        let Zab { role: RoleState::Following(following), polls, ballot, ensemble, out, now, .. } = self else { return None };
-        Some(work(&mut Monitor { following, polls, ballot, ensemble, out, now: *now }))
+        let Zab { role: RoleState::Following(following), polls, election_state, ensemble, out, now, .. } = self else {
+            return None;
+        };
+        Some(work(&mut Monitor { following, polls, election_state, ensemble, out, now: *now }))
     }
 
     /// Like `monitor`, but leaves the leader on an error.
@@ -142,13 +146,13 @@ impl Zab {
             return self.become_looking(self.now);
         }
 
-        self.ballot.vote = vote;
-        self.ballot.vote_round = round;
-        self.ballot.is_first_election = false;
+        self.election_state.vote = vote;
+        self.election_state.vote_round = round;
+        self.election_state.is_first_election = false;
         self.handover.on_elected();
 
         // Java rewinds its round here. If the join fails, it votes in a round again, and ignores a leader that its first vote elected.
-        self.ballot.round = self.ballot.round.max(round);
+        self.election_state.round = self.election_state.round.max(round);
         self.polls.reset(self.now + self.ensemble.config.poll_interval());
 
         match u64::try_from(vote.leader).map(NodeId) {
@@ -200,7 +204,7 @@ impl Zab {
         self.detach_from_leader(reason);
 
         match reason {
-            LeaveReason::HandsOver { to } => return self.switch_leader(to),
+            LeaveReason::LeadershipTransfer { to } => return self.switch_leader(to),
             LeaveReason::ROLE_CHANGED => return self.switch_leader(elected),
             _ => {}
         }
@@ -221,10 +225,11 @@ impl Zab {
         following.disconnect_observers(&mut self.out);
 
         self.masters.end_master_attempt(following, self.now);
-        self.ballot.reachability.on_left_leader(following, reason);
-        self.ballot.rejoin_backoff = self.ballot.next_backoff(following, &self.ensemble.config, self.now);
-        self.ballot.interrupted_sync = following.interrupted_sync(self.log.last()).or(self.ballot.interrupted_sync);
-        self.ballot.has_snapshot_timed_out |= following.is_snapshot_overdue(self.now, &self.ensemble.config);
+        self.election_state.reachability.on_left_leader(following, reason);
+        self.election_state.rejoin_backoff = self.election_state.next_backoff(following, &self.ensemble.config, self.now);
+        self.election_state.interrupted_sync =
+            following.interrupted_sync(self.log.last()).or(self.election_state.interrupted_sync);
+        self.election_state.has_snapshot_timed_out |= following.is_snapshot_overdue(self.now, &self.ensemble.config);
 
         let leader = following.leader;
         for id in following.take_reads() {
@@ -251,7 +256,7 @@ impl Zab {
     fn step_down(&mut self, reason: StepDownReason) {
         self.unleased.end_epoch(&self.role, &self.ensemble, self.now, None);
         let RoleState::Leading(leading) = &mut self.role else { return };
-        self.ballot.reachability.on_step_down(leading, &self.ensemble, &reason, self.now);
+        self.election_state.reachability.on_step_down(leading, &self.ensemble, &reason, self.now);
 
         let (epoch, peers) = (leading.epoch, leading.peers());
         for id in leading.take_reads() {
@@ -295,7 +300,7 @@ impl Zab {
         }
 
         let vote = Vote { epoch: self.log.current() as i64, zxid: self.log.committed().zxid() as i64, leader: leader.0 as i64 };
-        self.become_elected(vote, self.ballot.vote_round);
+        self.become_elected(vote, self.election_state.vote_round);
     }
 
     /// Reports the role and epoch to the driver if they changed.

@@ -35,7 +35,7 @@ impl Zab {
     }
 
     /// Previous server lists that still apply to quorums. The driver must persist them, restore them after a restart
-    /// ([`Config::earlier`]) and send them to peers ([`record_peer_configurations`](Zab::record_peer_configurations)).
+    /// ([`Config::previous_configurations`]) and send them to peers ([`record_peer_configurations`](Zab::record_peer_configurations)).
     pub fn previous_configurations(&self) -> &[Configuration] {
         self.ensemble.lists.previous()
     }
@@ -72,12 +72,12 @@ impl Zab {
 
     /// The current or most recent election round (logical clock).
     pub fn round(&self) -> i64 {
-        self.ballot.round
+        self.election_state.round
     }
 
     /// This server's vote in this election, or in the last one. Afterwards the vote's epoch is set to the leader's.
     pub fn vote(&self) -> Vote {
-        self.ballot.vote
+        self.election_state.vote
     }
 
     /// False if the database is empty and may have lost data ([`Recovered::trusted`](crate::Recovered)), until this server has
@@ -157,11 +157,13 @@ impl Zab {
     /// The notification with which this server replies to a vote. `None` until its election round has begun.
     pub fn notification(&self) -> Option<Notification> {
         match &self.role {
-            RoleState::Looking(looking) => looking.notification(&self.ballot),
-            RoleState::Following(following) => Some(following.notification(&self.ensemble, &self.ballot)),
-            RoleState::Leading(_) => {
-                Some(Notification { state: State::Leading, vote: self.ballot.vote, round: self.ballot.vote_round })
-            }
+            RoleState::Looking(looking) => looking.notification(&self.election_state),
+            RoleState::Following(following) => Some(following.notification(&self.ensemble, &self.election_state)),
+            RoleState::Leading(_) => Some(Notification {
+                state: State::Leading,
+                vote: self.election_state.vote,
+                round: self.election_state.vote_round,
+            }),
         }
     }
 

@@ -25,7 +25,7 @@
 //!
 //! Leaving is safe at any time: it has the same effect as a lost connection, and no leader holds a lease.
 
-use crate::election::Ballot;
+use crate::election::ElectionState;
 use crate::ensemble::Ensemble;
 use crate::follow::{Following, Stage};
 use crate::outputs::Outputs;
@@ -68,7 +68,7 @@ impl Notification {
 pub(crate) struct Monitor<'a> {
     pub(crate) following: &'a mut Following,
     pub(crate) polls: &'a mut Polls,
-    pub(crate) ballot: &'a Ballot,
+    pub(crate) election_state: &'a ElectionState,
     pub(crate) ensemble: &'a Ensemble,
     pub(crate) out: &'a mut Outputs,
     pub(crate) now: Instant,
@@ -90,7 +90,9 @@ impl Monitor<'_> {
                 self.polls.poll(self.ensemble, self.out, self.now, &[leader]);
             }
             LeaderHealth::Silent
-                if is_connecting && self.ensemble.is_voter() && self.ballot.reachability.gives_up_connecting(self.polls) =>
+                if is_connecting
+                    && self.ensemble.is_voter()
+                    && self.election_state.reachability.gives_up_connecting(self.polls) =>
             {
                 return Err(self.following.stop_connecting(self.out));
             }
@@ -125,7 +127,7 @@ impl Monitor<'_> {
 
         self.polls.reset(self.now);
         if self.ensemble.is_voter() && was_suspected != health.is_suspected() {
-            let notification = self.following.notification(self.ensemble, self.ballot);
+            let notification = self.following.notification(self.ensemble, self.election_state);
             self.ensemble.other_voters().into_iter().for_each(|voter| self.out.notify(voter, notification));
         }
     }
@@ -142,9 +144,9 @@ impl Monitor<'_> {
             // A new connection repeats the last notification, which may predate the election. Rounds restart with the process.
             let is_recent = match stage {
                 Stage::Serving => vote.epoch >= epoch as i64,
-                _ => round == self.ballot.vote_round && self.ensemble.is_better(vote, self.ballot.vote),
+                _ => round == self.election_state.vote_round && self.ensemble.is_better(vote, self.election_state.vote),
             };
-            if is_recent || round > self.ballot.vote_round {
+            if is_recent || round > self.election_state.vote_round {
                 self.following.on_peer_seems_gone(from);
             }
         } else if from == elected && health != LeaderHealth::Trusted {
@@ -191,10 +193,10 @@ impl Following {
     }
 
     /// The result of the last election, as a learner reports it.
-    pub(crate) fn notification(&self, ensemble: &Ensemble, ballot: &Ballot) -> Notification {
+    pub(crate) fn notification(&self, ensemble: &Ensemble, election_state: &ElectionState) -> Notification {
         let state = if ensemble.is_participant() { State::Following } else { State::Observing };
-        let zxid = if self.health.is_suspected() { SUSPICION_ZXID } else { ballot.vote.zxid };
-        Notification { state, vote: Vote { zxid, ..ballot.vote }, round: ballot.vote_round }
+        let zxid = if self.health.is_suspected() { SUSPICION_ZXID } else { election_state.vote.zxid };
+        Notification { state, vote: Vote { zxid, ..election_state.vote }, round: election_state.vote_round }
     }
 
     pub(crate) fn leader_poll_deadline(&self, config: &Config, polls: &Polls, has_detector: bool) -> Instant {

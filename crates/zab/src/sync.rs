@@ -101,7 +101,7 @@ impl Host<'_> {
             _ => (Packet::Diff { upto }, last),
         };
 
-        self.out.explain(Decision::BringsUpToDate { learner: to, from: Some(last), sync });
+        self.out.explain(Decision::LearnerSyncStarted { learner: to, from: Some(last), sync });
         self.out.send(to, packet);
         self.set_stage(to, Stage::Streaming { sent });
         self.stream_log(to);
@@ -109,7 +109,7 @@ impl Host<'_> {
 
     fn begin_snapshot(&mut self, to: NodeId, from: Option<Position>) {
         let position = self.log.snapshot();
-        self.out.explain(Decision::BringsUpToDate { learner: to, from, sync: SyncMode::Snapshot { position } });
+        self.out.explain(Decision::LearnerSyncStarted { learner: to, from, sync: SyncMode::Snapshot { position } });
         self.set_stage(to, Stage::Snapshot { position, sent: false });
         self.send_snapshot(to);
     }

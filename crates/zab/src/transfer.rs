@@ -249,7 +249,7 @@ impl Handover {
                 if !is_announced && !is_late {
                     return Ok(false);
                 }
-                return Err(StepDownReason::HandsOver { to });
+                return Err(StepDownReason::LeadershipTransfer { to });
             }
         }
         Ok(true)

@@ -12,13 +12,13 @@ fn ensemble(voters: u64) -> Simulation {
 }
 
 /// Blocks the port of an established leader that has logged a proposal which no follower has.
-fn block_leader(voters: u64, how: LinkLoss) -> Simulation {
+fn block_leader(voters: u64, cause: LinkLoss) -> Simulation {
     let mut sim = ensemble(voters);
     sim.start_all();
     sim.run_until_all_serve(millis(1_000));
     let leader = id(voters);
     assert_eq!(sim.leader(), Some(leader));
-    sim.blocked_ports.insert(leader, how);
+    sim.blocked_ports.insert(leader, cause);
     assert!(sim.propose(leader));
     (1..voters).for_each(|follower| sim.break_links(id(follower), leader));
     sim
@@ -26,8 +26,8 @@ fn block_leader(voters: u64, how: LinkLoss) -> Simulation {
 
 #[test]
 fn others_replace_a_leader_whose_port_is_blocked() {
-    for (voters, how) in [(3, LinkLoss::Lost), (3, LinkLoss::Refused), (5, LinkLoss::Lost), (5, LinkLoss::Refused)] {
-        let mut sim = block_leader(voters, how);
+    for (voters, cause) in [(3, LinkLoss::Lost), (3, LinkLoss::Refused), (5, LinkLoss::Lost), (5, LinkLoss::Refused)] {
+        let mut sim = block_leader(voters, cause);
         sim.run_until_all_serve(millis(5_000));
         assert_eq!(sim.leader(), Some(id(voters - 1)));
     }
@@ -62,7 +62,7 @@ fn second_leader_waits_for_init_limit_if_all_connections_are_slow() {
     sim.blocked_ports.extend((1..=3).map(|server| (id(server), LinkLoss::Lost)));
     sim.start_all();
     sim.run_for(millis(20_000));
-    let timed_out = |it: &&Decision| matches!(it, Decision::StoppedLeading { because: StepDownReason::NotEnoughCame { .. }, .. });
+    let timed_out = |it: &&Decision| matches!(it, Decision::StoppedLeading { because: StepDownReason::QuorumTimeout { .. }, .. });
     let timeouts: usize = sim.nodes.values().map(|node| node.decisions.iter().filter(timed_out).count()).sum();
     assert_eq!(timeouts, 1);
     assert_eq!(sim.node(id(2)).zab.state(), State::Leading);
@@ -94,7 +94,7 @@ fn winner_that_refuses_connections_is_not_polled() {
     [2, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote, 1));
     server.out.clear();
     for _ in 0..24 {
-        server.step(Input::Disconnected { peer: id(3), link: LinkKind::Quorum, how: LinkLoss::Refused });
+        server.step(Input::Disconnected { peer: id(3), link: LinkKind::Quorum, cause: LinkLoss::Refused });
         server.wait(millis(20));
     }
     assert_eq!(server.zab.state(), State::Following);
@@ -102,13 +102,13 @@ fn winner_that_refuses_connections_is_not_polled() {
 }
 
 /// Elects the Java server 3 and applies `event`. Returns the number of attempts, 100 ms apart, after which server 1 gives up.
-fn attempts_on_java_winner(how: LinkLoss, event: impl FnOnce(&mut TestServer)) -> Option<u32> {
+fn attempts_on_java_winner(cause: LinkLoss, event: impl FnOnce(&mut TestServer)) -> Option<u32> {
     let mut server = server_with_detector(1);
     server.zab.set_peer_is_java(id(3), true);
     [2, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, Vote { epoch: 0, zxid: 0, leader: 3 }, 1));
     event(&mut server);
     (1..100).find(|_| {
-        server.step(Input::Disconnected { peer: id(3), link: LinkKind::Quorum, how });
+        server.step(Input::Disconnected { peer: id(3), link: LinkKind::Quorum, cause });
         server.wait(millis(100));
         server.zab.state() == State::Looking
     })
@@ -125,8 +125,8 @@ fn only_a_running_java_winner_gets_more_time_to_listen() {
     let vote = Vote { epoch: 0, zxid: 0, leader: 3 };
     assert_eq!(attempts_on_java_winner(Refused, |server| server.notify(3, State::Looking, vote, 2)), Some(5));
 
-    for (how, attempts) in [(Lost, 5), (Refused, 1)] {
-        let exit = Input::Disconnected { peer: id(3), link: LinkKind::Election, how };
+    for (cause, attempts) in [(Lost, 5), (Refused, 1)] {
+        let exit = Input::Disconnected { peer: id(3), link: LinkKind::Election, cause };
         assert_eq!(attempts_on_java_winner(Refused, |server| server.step(exit)), Some(attempts));
     }
 }
@@ -159,7 +159,7 @@ fn leader_withdraws_if_its_voters_give_up_just_before_it_does() {
             server.wait(millis(250));
         }
         assert_eq!(server.zab.state(), State::Looking);
-        let campaigns = server.decided(|it| matches!(it, Decision::Looks { vote, .. } if vote.leader == 3));
+        let campaigns = server.decided(|it| matches!(it, Decision::ElectionStarted { vote, .. } if vote.leader == 3));
         assert_eq!(campaigns, !withdraws, "server {voter}, after {polls} polls");
     }
 }

@@ -115,7 +115,7 @@ fn withdrawn_voter_rejoins_its_own_leader_but_no_candidate_that_is_behind() {
 #[test]
 fn election_does_not_wait_for_a_leader_whose_links_have_both_closed() {
     let (mut server, _) = follower();
-    let close = |link| Input::Disconnected { peer: id(3), link, how: LinkLoss::Lost };
+    let close = |link| Input::Disconnected { peer: id(3), link, cause: LinkLoss::Lost };
     server.step(close(LinkKind::Quorum));
     server.notify(2, State::Looking, Vote { epoch: 1, zxid: 0, leader: 2 }, 2);
     assert_eq!(server.zab.leader(), None);

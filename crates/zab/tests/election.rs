@@ -73,7 +73,7 @@ fn joins_java_leader_that_a_reconfig_designated() {
 #[test]
 fn joins_round_of_observer_that_votes_in_previous_list() {
     let list = |ids: &[u64]| Configuration::of(ids.iter().map(|&id| NodeId(id)));
-    let config = Config { earlier: vec![list(&[1, 3, 4])], ..Config::new(id(1), list(&[1, 2, 3])) };
+    let config = Config { previous_configurations: vec![list(&[1, 3, 4])], ..Config::new(id(1), list(&[1, 2, 3])) };
     let mut voter = TestServer::with_config(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
     voter.out.clear();
     // Server 5 is not a voter in any list.
@@ -99,7 +99,7 @@ fn repeated_stale_vote_gets_a_reply() {
 #[test]
 fn vote_for_removed_server_is_withdrawn() {
     let list = |ids: &[u64]| Configuration::of(ids.iter().map(|&id| NodeId(id)));
-    let config = Config { earlier: vec![list(&[1, 2, 3, 4, 5])], ..Config::new(id(2), list(&[2, 3, 4])) };
+    let config = Config { previous_configurations: vec![list(&[1, 2, 3, 4, 5])], ..Config::new(id(2), list(&[2, 3, 4])) };
     let mut server = TestServer::with_config(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
     server.notify(5, State::Looking, vote(5, 1, LAST_ZXID), 1);
     server.out.clear();
@@ -116,7 +116,7 @@ fn candidate_that_a_needed_java_voter_omits_gets_no_vote() {
     let list = |size: u64| Configuration::of((1..=size).map(NodeId));
     // The candidate and the round of server 1, after the highest id has campaigned and server 2 has reported its list.
     let outcome = |current: u64, previous: u64, peer: u64, is_java: bool| {
-        let config = Config { earlier: vec![list(previous)], ..Config::new(id(1), list(current)) };
+        let config = Config { previous_configurations: vec![list(previous)], ..Config::new(id(1), list(current)) };
         let mut server = TestServer::with_config(config, &Durable::with(1, vec![entry(1, 1, "a")]), 9);
         let highest = current.max(previous);
         server.notify(highest, State::Looking, vote(highest as i64, 1, LAST_ZXID), 1);
@@ -179,13 +179,13 @@ fn better_vote_cancels_finalize_wait() {
 
 #[test]
 fn finalize_wait_ends_when_no_better_vote_is_possible() {
-    let refused = |peer| Input::Disconnected { peer: id(peer), link: LinkKind::Election, how: LinkLoss::Refused };
+    let refused = |peer| Input::Disconnected { peer: id(peer), link: LinkKind::Election, cause: LinkLoss::Refused };
     let mut server = one_of_five(3);
     for voter in [1, 2] {
         server.notify(voter, State::Looking, vote(3, 1, LAST_ZXID), 1);
     }
     server.step(refused(4));
-    server.step(Input::Disconnected { peer: id(5), link: LinkKind::Election, how: LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(5), link: LinkKind::Election, cause: LinkLoss::Lost });
     assert_eq!(server.zab.state(), State::Looking, "5 may still be running");
     // Server 4 starts after having refused the connection.
     server.step(Input::Connected { peer: id(4), link: LinkKind::Election, incarnation: 0 });

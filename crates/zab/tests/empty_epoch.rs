@@ -24,7 +24,7 @@ fn join(server: &mut TestServer, last: Position) {
 }
 
 fn take_requests(server: &mut TestServer) -> usize {
-    server.out.extract_if(.., |out| matches!(out, Output::Told { note: SideMessage::Request(_), .. })).count()
+    server.out.extract_if(.., |out| matches!(out, Output::SideMessageReceived { note: SideMessage::Request(_), .. })).count()
 }
 
 fn sends_snapshot(server: &TestServer) -> bool {

@@ -55,7 +55,7 @@ fn send_snapshot(server: &mut TestServer, position: Position) {
 }
 
 fn lose_connection(server: &mut TestServer) {
-    server.step(Input::Disconnected { peer: id(LEADER), link: LinkKind::Quorum, how: LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(LEADER), link: LinkKind::Quorum, cause: LinkLoss::Lost });
 }
 
 /// ZOOKEEPER-4925.

@@ -145,7 +145,7 @@ fn empty_leader_does_not_synchronize_a_voter_with_a_history() {
         server.connect(1);
         server.receive(1, Packet::LearnerInfo { accepted: 1, observer: false, config_version: 0 });
         server.receive(1, Packet::AckEpoch { current: None, last: Some(last) });
-        let has_begun = server.decided(|it| matches!(it, zab::Decision::BringsUpToDate { learner: NodeId(1), .. }));
+        let has_begun = server.decided(|it| matches!(it, zab::Decision::LearnerSyncStarted { learner: NodeId(1), .. }));
         assert_eq!((has_begun, server.disconnected(1)), (is_synchronized, !is_synchronized), "{last}");
     }
 }

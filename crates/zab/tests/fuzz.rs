@@ -77,7 +77,7 @@ impl Server {
         let before = tail.checked_sub(1).map_or(self.snapshot, |index| self.log[index].position);
         let last = self.log.last().map_or(self.snapshot, |entry| entry.position);
         let recovered = Recovered {
-            promise: self.hard_state,
+            hard_state: self.hard_state,
             snapshot: self.snapshot,
             last,
             tail: self.log[tail..].to_vec(),
@@ -85,7 +85,7 @@ impl Server {
             trusted: self.rng.one_in(9, 10),
         };
         let config = config(&mut self.rng, self.configuration.clone());
-        self.zab = Zab::new(config, recovered, self.rng.draw(), self.now);
+        self.zab = Zab::new(config, recovered, self.rng.next_u64(), self.now);
         if self.seed.is_multiple_of(2) {
             self.zab.enable_failure_detector();
         }
@@ -192,7 +192,7 @@ impl Server {
             0 => i64::MIN,
             1 => i64::MAX,
             2 => -1,
-            3 => rng.draw() as i64,
+            3 => rng.next_u64() as i64,
             _ => near + rng.below(3) as i64 - 1,
         };
         let state = [State::Looking, State::Following, State::Leading, State::Observing][self.rng.below(4) as usize];
@@ -265,8 +265,8 @@ impl Server {
             26..=27 => {
                 let peer = self.likely_peer();
                 let link = if self.rng.one_in(1, 2) { LinkKind::Quorum } else { LinkKind::Election };
-                let how = if self.rng.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
-                self.step(Input::Disconnected { peer, link, how });
+                let cause = if self.rng.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
+                self.step(Input::Disconnected { peer, link, cause });
             }
             28 => {
                 let to = self.rng.one_in(1, 2).then(|| NodeId(self.rng.below(8)));
@@ -280,7 +280,7 @@ impl Server {
                     2 => SideMessage::Sessions(SessionMessage::Revalidate { session: 1, timeout: 2 }),
                     _ => SideMessage::Sessions(SessionMessage::Revalidated { session: 1, valid: false }),
                 };
-                self.step(Input::Tell { to, note });
+                self.step(Input::SendSideMessage { to, note });
             }
             30 => {
                 let snapshot = Snapshot { position: self.zab.applied(), configuration: self.configuration.clone() };
@@ -316,7 +316,7 @@ impl Server {
             assert_eq!(self.log.last().map_or(self.snapshot, |entry| entry.position.max(self.snapshot)), append.after);
             self.log.extend(append.entries.iter().cloned());
         }
-        if let Some(hard_state) = persist.promise {
+        if let Some(hard_state) = persist.hard_state {
             assert!(hard_state.epoch >= self.hard_state.epoch && hard_state.current >= self.hard_state.current);
             self.hard_state = hard_state;
         }

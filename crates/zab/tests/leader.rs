@@ -101,7 +101,7 @@ fn better_vote_is_discarded_once_established() {
     server.notify(1, State::Looking, Vote { epoch: 5, zxid: 0, leader: 1 }, server.zab.round());
     server.receive(2, Packet::Ack { position: at(5, 0) });
     // The follower gets the normal timeout to reconnect.
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
     server.wait(millis(500));
     assert_eq!(server.zab.state(), State::Leading, "{:?}", server.decisions());
 }
@@ -310,7 +310,7 @@ fn ack_from_closed_connection_is_discarded() {
     let mut server = established();
     server.propose(&["x"]);
     server.receive(2, Packet::Ack { position: at(5, 1) });
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
     server.sync();
     assert_eq!(server.zab.committed(), at(4, 2));
     server.connect(2);
@@ -330,7 +330,7 @@ fn snapshot_is_resent_after_disconnect() {
         server.receive(1, Packet::AckEpoch { current: Some(2), last: None });
         let sent = server.out.extract_if(.., |out| matches!(out, Output::SendSnapshot { .. })).count();
         assert_eq!(sent, 1);
-        server.step(Input::Disconnected { peer: id(1), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
+        server.step(Input::Disconnected { peer: id(1), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
     }
 }
 
@@ -373,16 +373,16 @@ fn forwarded_requests_reach_the_driver() {
     let request = Bytes::from_static(b"create");
     server.receive(2, Packet::Request(request.clone()));
     let forwarded = SideMessage::Request(vec![(consensus::EntryKind::Command, request)]);
-    assert!(server.out.contains(&Output::Told { from: id(2), note: forwarded }));
+    assert!(server.out.contains(&Output::SideMessageReceived { from: id(2), note: forwarded }));
     let revalidate = SessionMessage::Revalidate { session: 7, timeout: 4_000 };
     server.receive(2, Packet::Revalidate(revalidate.clone()));
-    assert!(server.out.contains(&Output::Told { from: id(2), note: SideMessage::Sessions(revalidate) }));
+    assert!(server.out.contains(&Output::SideMessageReceived { from: id(2), note: SideMessage::Sessions(revalidate) }));
     let reply = SessionMessage::Revalidated { session: 7, valid: true };
-    server.step(Input::Tell { to: id(2), note: SideMessage::Sessions(reply.clone()) });
+    server.step(Input::SendSideMessage { to: id(2), note: SideMessage::Sessions(reply.clone()) });
     assert_eq!(server.packets(2), [Packet::Revalidate(reply)]);
     server.receive(2, Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000)] });
     let touched = SideMessage::Sessions(SessionMessage::Touched(vec![(7, 4_000)]));
-    assert!(server.out.contains(&Output::Told { from: id(2), note: touched }));
+    assert!(server.out.contains(&Output::SideMessageReceived { from: id(2), note: touched }));
 }
 
 #[test]
@@ -520,7 +520,7 @@ fn transferring_leader_votes_for_successor() {
     assert_eq!(server.zab.leader(), Some(id(2)));
     // If the transfer fails, the former leader votes for itself in the next election.
     server.connect(2);
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
     server.wait(millis(2_000));
     assert_eq!(server.notifications(1).last().expect("a new election started").vote.leader, 3);
 }
@@ -586,7 +586,7 @@ fn fetch_budget_grows_without_progress() {
 fn standalone_server_keeps_its_epoch() {
     let start = |keep_epoch: bool, entries_max: u64| {
         let config = Config::new(id(1), Configuration::of([id(1)]));
-        let config = Config { goes_on: keep_epoch, epoch_entries_max: entries_max, ..config };
+        let config = Config { standalone: keep_epoch, epoch_entries_max: entries_max, ..config };
         let mut server = TestServer::with_config(config, &disk(), 9);
         server.wait(millis(1_000));
         server.sync();

@@ -12,7 +12,7 @@ fn disk() -> Durable {
 }
 
 fn epochs(server: &TestServer) -> Vec<Option<(u64, u64)>> {
-    server.writes.iter().map(|persist| persist.promise.map(|HardState { epoch, current, .. }| (epoch, current))).collect()
+    server.writes.iter().map(|persist| persist.hard_state.map(|HardState { epoch, current, .. }| (epoch, current))).collect()
 }
 
 #[test]
@@ -301,7 +301,7 @@ fn learner_leaves_on_timeout_or_refused_connection() {
     assert!(server.decisions().contains(&"stopped following 3: no message for 10.0 s".to_owned()));
 
     server.follow(2);
-    server.step(Input::Disconnected { peer: crate::support::id(2), link: LinkKind::Quorum, how: LinkLoss::Refused });
+    server.step(Input::Disconnected { peer: crate::support::id(2), link: LinkKind::Quorum, cause: LinkLoss::Refused });
     assert_eq!(server.zab.state(), State::Looking);
     assert!(server.decisions().contains(&"stopped following 2: connection refused".to_owned()));
 }
@@ -310,7 +310,7 @@ fn learner_leaves_on_timeout_or_refused_connection() {
 fn connect_is_attempted_five_times() {
     let mut server = TestServer::new(1, 3, 0, &disk(), 9);
     server.follow(3);
-    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, cause: LinkLoss::Lost });
     let vote = server.zab.vote();
     let round = server.zab.round();
     assert_eq!(server.zab.state(), State::Looking, "losing an established connection starts an election");
@@ -321,7 +321,7 @@ fn connect_is_attempted_five_times() {
     for attempt in 1..=5 {
         assert_eq!(server.zab.leader(), Some(crate::support::id(3)), "attempt {attempt}");
         server.out.clear();
-        server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Refused });
+        server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, cause: LinkLoss::Refused });
         server.wait(millis(100));
     }
     assert_eq!(server.zab.state(), State::Looking);
@@ -341,17 +341,17 @@ fn ping_reply_carries_touched_sessions() {
     server.receive(3, Packet::UpToDate);
     server.packets(3);
     let touched = |sessions| SideMessage::Sessions(SessionMessage::Touched(sessions));
-    server.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000), (9, 6_000)]) });
-    server.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000)]) });
+    server.step(Input::SendSideMessage { to: leader, note: touched(vec![(7, 4_000), (9, 6_000)]) });
+    server.step(Input::SendSideMessage { to: leader, note: touched(vec![(7, 4_000)]) });
     server.receive(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     assert_eq!(server.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000), (9, 6_000)] }]);
     server.receive(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     assert_eq!(server.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![] }]);
 
     // The driver collects touched sessions after the reply was sent.
-    server.step(Input::Tell { to: leader, note: touched(vec![(7, 4_000)]) });
+    server.step(Input::SendSideMessage { to: leader, note: touched(vec![(7, 4_000)]) });
     assert_eq!(server.packets(3), [Packet::Ping { last: at(5, 0), touched: vec![(7, 4_000)] }]);
-    server.step(Input::Tell { to: leader, note: touched(vec![(9, 6_000)]) });
+    server.step(Input::SendSideMessage { to: leader, note: touched(vec![(9, 6_000)]) });
     assert_eq!(server.packets(3), [], "at most two replies per ping");
 }
 
@@ -379,7 +379,7 @@ fn read_waits_for_sync_and_apply() {
     server.apply();
     assert!(server.out.contains(&ready));
     server.step(Input::Read { id: ReadId(3) });
-    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, cause: LinkLoss::Lost });
     assert!(server.out.contains(&Output::Drop { what: Dropped::Read(ReadId(3)), reason: DropReason::LeaderChanged }));
 }
 
@@ -404,7 +404,7 @@ fn rejoin_backoff_does_not_delay_elections() {
             server.out.clear();
             attempts.push(server.now.since(begin).as_millis());
             server.connect(3);
-            server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, how: LinkLoss::Lost });
+            server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Quorum, cause: LinkLoss::Lost });
         } else {
             server.wait(millis(1));
         }
@@ -415,7 +415,7 @@ fn rejoin_backoff_does_not_delay_elections() {
 
     // Leader 3 crashes. The election with server 2 completes immediately, despite the backoff.
     server.out.clear();
-    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Election, how: LinkLoss::Refused });
+    server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Election, cause: LinkLoss::Refused });
     let (vote, round) = (zab::Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 2 }, server.zab.round() + 1);
     server.notify(2, State::Looking, vote, round);
     assert_eq!(server.zab.leader(), Some(crate::support::id(2)), "{:?}", server.decisions());
@@ -431,7 +431,7 @@ fn log_read_that_completes_during_a_snapshot_install_is_not_applied() {
     server.receive(3, Packet::UpToDate);
     let [fetch] = server.fetches()[..] else { panic!("expected one read") };
     let leader = crate::support::id(3);
-    server.step(Input::Disconnected { peer: leader, link: LinkKind::Quorum, how: LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: leader, link: LinkKind::Quorum, cause: LinkLoss::Lost });
     server.wait(millis(200));
     server.follow_in_epoch(3, 6);
     server.step(Input::SnapshotArrived { from: leader, message: Message::Packet(Packet::Snapshot { position: at(5, 7) }) });

@@ -129,7 +129,7 @@ fn master_forwards_requests_and_routes_replies() {
     let reply = |valid| Packet::Revalidate(SessionMessage::Revalidated { session: 7, valid });
     server.receive(4, request.clone());
     server.step(Input::Read { id: ReadId(1) });
-    server.step(Input::Tell { to: id(LEADER), note: SideMessage::Sessions(revalidate.clone()) });
+    server.step(Input::SendSideMessage { to: id(LEADER), note: SideMessage::Sessions(revalidate.clone()) });
     for observer in [5, 4] {
         server.receive(observer, Packet::SyncRequest);
         server.receive(observer, Packet::Revalidate(revalidate.clone()));
@@ -143,7 +143,7 @@ fn master_forwards_requests_and_routes_replies() {
         server.receive(LEADER, reply(valid));
     }
     assert!(server.out.contains(&Output::ReadReady { id: ReadId(1) }));
-    assert_eq!(server.out.iter().filter(|out| matches!(out, Output::Told { .. })).count(), 1);
+    assert_eq!(server.out.iter().filter(|out| matches!(out, Output::SideMessageReceived { .. })).count(), 1);
     assert_eq!((server.packets(4), server.packets(5)), (vec![], vec![]));
     server.receive(LEADER, Packet::Commit { position: at(5, 2) });
     server.receive(LEADER, Packet::Sync);
@@ -184,7 +184,7 @@ fn observers_are_dropped_on_lag_timeout_or_leader_loss() {
 
     let mut server = follower(|_, _| {});
     sync_observer(&mut server, 4);
-    server.step(Input::Disconnected { peer: id(LEADER), link: LinkKind::Quorum, how: LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(LEADER), link: LinkKind::Quorum, cause: LinkLoss::Lost });
     assert!(server.disconnected(4) && !server.zab.is_observer_master());
 }
 
@@ -220,7 +220,7 @@ fn join_and_disconnect(server: &mut TestServer) -> u64 {
     let peer = join(server).expect("observer connects");
     assert_eq!(server.zab.observer_master(), (peer != LEADER).then_some(id(peer)));
     server.connect(peer);
-    server.step(Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, how: LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, cause: LinkLoss::Lost });
     peer
 }
 
@@ -270,7 +270,7 @@ fn confirmation_follows_the_earlier_touches() {
     let mut server = follower(|_, _| {});
     let confirm = SessionMessage::Revalidate { session: -1, timeout: -1 };
     for note in [SessionMessage::Touched(vec![(7, 4_000)]), confirm.clone()] {
-        server.step(Input::Tell { to: id(LEADER), note: SideMessage::Sessions(note) });
+        server.step(Input::SendSideMessage { to: id(LEADER), note: SideMessage::Sessions(note) });
     }
     assert_eq!(server.packets(LEADER), [ping(at(5, 2), &[(7, 4_000)]), Packet::Revalidate(confirm)]);
 }

@@ -53,7 +53,7 @@ fn clone_cannot_override_follower_lists() {
     server.notify(2, State::Looking, Vote { leader: 2, ..server.zab.vote() }, server.zab.round());
     assert_eq!(run_two_ticks(&mut server), State::Leading);
     // After a disconnect, server 2 itself may have restarted with that list, so 2, 4 and 5 could elect another leader.
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, how: consensus::LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Quorum, cause: consensus::LinkLoss::Lost });
     server.connect(2);
     server.receive(2, Packet::LearnerInfo { accepted: 5, observer: false, config_version: 0 });
     server.receive(2, Packet::AckEpoch { current: None, last: Some(at(4, 2)) });
@@ -61,7 +61,7 @@ fn clone_cannot_override_follower_lists() {
     assert_eq!(server.zab.state(), State::Leading);
     assert_eq!(run_two_ticks(&mut server), State::Looking);
     assert!(server.decided(|decision| {
-        matches!(decision, Decision::StoppedLeading { because: StepDownReason::QuorumLost { heard: 2, of: 3, .. }, .. })
+        matches!(decision, Decision::StoppedLeading { because: StepDownReason::QuorumLost { active: 2, of: 3, .. }, .. })
     }));
 }
 

@@ -111,7 +111,7 @@ fn silent_follower_gets_a_bounded_number_of_probes_and_delays_no_read() {
 #[test]
 fn read_does_not_wait_for_the_probe_of_a_confirmation() {
     let mut server = leader(|_| {});
-    server.step(Input::Tell { to: id(5), note: SideMessage::Sessions(CONFIRM) });
+    server.step(Input::SendSideMessage { to: id(5), note: SideMessage::Sessions(CONFIRM) });
     read_steadily(&mut server, 1);
     echo(&mut server, 1);
     echo(&mut server, 2);
@@ -213,10 +213,13 @@ const CONFIRMED: SessionMessage = SessionMessage::Revalidated { session: -1, val
 fn confirmation_needs_a_quorum_but_no_commit() {
     let mut server = leader(|_| {});
     server.propose(&["never durable"]);
-    server.step(Input::Tell { to: id(5), note: SideMessage::Sessions(CONFIRM) });
+    server.step(Input::SendSideMessage { to: id(5), note: SideMessage::Sessions(CONFIRM) });
     for (follower, is_confirmed) in [(1, false), (2, true)] {
         echo(&mut server, follower);
-        assert_eq!(server.out.contains(&Output::Told { from: id(5), note: SideMessage::Sessions(CONFIRMED) }), is_confirmed);
+        assert_eq!(
+            server.out.contains(&Output::SideMessageReceived { from: id(5), note: SideMessage::Sessions(CONFIRMED) }),
+            is_confirmed
+        );
     }
 }
 
@@ -229,7 +232,7 @@ fn confirmations_and_revalidations_are_answered_in_order() {
         server.receive(6, Packet::Revalidate(note));
     }
     // The driver drops the request for session 7.
-    server.step(Input::Tell { to: id(6), note: SideMessage::Sessions(reply.clone()) });
+    server.step(Input::SendSideMessage { to: id(6), note: SideMessage::Sessions(reply.clone()) });
     for follower in [1, 2] {
         assert_eq!(server.packets(6), []);
         echo(&mut server, follower);

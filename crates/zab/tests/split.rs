@@ -13,7 +13,7 @@ fn list(voters: &[u64]) -> Configuration {
 /// Starts server 1 with its lists, the current one first.
 fn start(lists: &[&[u64]], durable: &Durable) -> TestServer {
     let mut config = Config::new(id(1), list(lists[0]));
-    config.earlier = lists[1..].iter().copied().map(list).collect();
+    config.previous_configurations = lists[1..].iter().copied().map(list).collect();
     TestServer::with_config(config, durable, 9)
 }
 
@@ -34,7 +34,7 @@ fn remaining_voter_follows_omitted_voters_until_they_stop() {
     report(&mut server, 2, &[&[1, 2]], State::Looking, vote(2, 4, at(4, 9)));
     assert_eq!(server.zab.leader(), Some(id(2)));
 
-    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Election, how: LinkLoss::Refused });
+    server.step(Input::Disconnected { peer: id(2), link: LinkKind::Election, cause: LinkLoss::Refused });
     assert_eq!(server.zab.leader(), Some(id(1)));
 }
 

@@ -71,7 +71,7 @@ fn join(server: &mut TestServer, learner: u64, reply: Packet) {
 }
 
 fn lose(server: &mut TestServer, peer: u64) {
-    server.step(Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, how: LinkLoss::Lost });
+    server.step(Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, cause: LinkLoss::Lost });
 }
 
 /// Passes time, while `peer` stays in contact.
@@ -117,16 +117,16 @@ fn new_leader_waits_for_unleased_server_until_sync_limit_or_its_return() {
 fn leader_without_a_quorum_expires_nothing_until_the_touches_have_arrived() {
     let mut server = successor(&[]);
     run(&mut server, 2, 3_000);
-    assert!(server.zab.is_sure());
+    assert!(server.zab.is_role_confirmed());
     (0..6).for_each(|_| server.wait(millis(500)));
     for _ in 0..10 {
-        assert!(server.zab.serving() && !server.zab.is_sure());
+        assert!(server.zab.serving() && !server.zab.is_role_confirmed());
         server.wait(millis(500));
     }
     run(&mut server, 2, 1_000);
-    assert!(!server.zab.is_sure(), "other followers' touches may still be on their way");
+    assert!(!server.zab.is_role_confirmed(), "other followers' touches may still be on their way");
     run(&mut server, 2, 1_500);
-    assert!(server.zab.is_sure());
+    assert!(server.zab.is_role_confirmed());
 }
 
 #[test]
@@ -141,9 +141,9 @@ fn restarted_leader_expires_nothing_before_a_quorum_has_reported() {
     for (reply, expected_ms) in [(report(&[(4, 7_000)]), 7_000), (report(&[]), 0), (first_report(), SYNC_LIMIT_MS)] {
         let mut server = server();
         lead(&mut server);
-        assert!(!server.zab.is_sure());
+        assert!(!server.zab.is_role_confirmed());
         server.receive(2, reply);
-        assert!(server.zab.is_sure());
+        assert!(server.zab.is_role_confirmed());
         assert_eq!(keep_alive_ms(&mut server, 2), expected_ms);
     }
 }
@@ -177,7 +177,7 @@ fn unleased_learner_gets_a_session_only_after_a_quorum_has_the_list() {
     server.out.clear();
     let valid = SessionMessage::Revalidated { session: 7, valid: true };
     server.receive(JAVA, Packet::Revalidate(SessionMessage::Revalidate { session: 7, timeout: 4_000 }));
-    server.step(Input::Tell { to: id(JAVA), note: SideMessage::Sessions(valid.clone()) });
+    server.step(Input::SendSideMessage { to: id(JAVA), note: SideMessage::Sessions(valid.clone()) });
     assert_eq!(server.packets(JAVA), []);
     crate::reads::echo(&mut server, 2);
     assert_eq!(server.packets(JAVA), [Packet::Revalidate(valid)]);
@@ -239,7 +239,7 @@ fn touches_are_split_into_packets_that_java_accepts() {
     let mut server = server();
     follow(&mut server, 3, 5);
     let touched = (0..100_000).map(|session| (session, 4_000)).collect();
-    server.step(Input::Tell { to: id(3), note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
+    server.step(Input::SendSideMessage { to: id(3), note: SideMessage::Sessions(SessionMessage::Touched(touched)) });
     server.receive(3, Packet::Ping { last: at(5, 0), touched: vec![] });
     let count = |packet| if let Packet::Ping { touched, .. } = packet { touched.len() } else { 0 };
     let counts: Vec<usize> = server.packets(3).into_iter().map(count).collect();

@@ -111,7 +111,7 @@ impl Trial {
 
         self.cluster.kill(&stopped);
         for member in victims {
-            Fault::Corruption(files, rng.draw()).endure(&mut self.cluster, &[member], Duration::ZERO);
+            Fault::Corruption(files, rng.next_u64()).endure(&mut self.cluster, &[member], Duration::ZERO);
         }
         self.cluster.spawn(&stopped);
 

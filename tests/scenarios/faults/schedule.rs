@@ -62,7 +62,7 @@ fn generate(rounds: &[Round], seed: u32, only: &str) -> impl Iterator<Item = usi
 
     let mut rng = Rng::new(seed.into());
     let shuffle = move || {
-        indexes.sort_by_cached_key(|_| rng.draw());
+        indexes.sort_by_cached_key(|_| rng.next_u64());
         indexes.clone()
     };
     std::iter::repeat_with(shuffle).flatten()

@@ -618,5 +618,5 @@ impl Uploader {
 }
 
 fn new_id(rng: &mut Rng) -> u64 {
-    (rng.draw() >> 16).max(1)
+    (rng.next_u64() >> 16).max(1)
 }

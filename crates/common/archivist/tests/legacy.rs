@@ -165,7 +165,7 @@ fn upload(world: &mut World, ahead_ms: u64, has_base: bool) {
         sequence: head.map_or(0, |head| head.sequence + 1),
         last: last.entry.position,
         last_checksum: crc32c::crc32c(&last.entry.data),
-        id: world.rng.draw(),
+        id: world.rng.next_u64(),
         parent: head.map_or(0, |head| head.id),
         archive: ARCHIVE,
         timeline: 0,

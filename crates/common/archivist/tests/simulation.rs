@@ -60,7 +60,7 @@ fn simulate(seed: u64) -> Vec<Event> {
         config.clock_error_ms = pick(&mut rng, &[-1, 1]) * DAY.cast_signed();
     }
 
-    let mut world = World::new(config, rng.draw());
+    let mut world = World::new(config, rng.next_u64());
     world.trace(format_args!("{config:?}"));
 
     let mut episode = None;

@@ -296,20 +296,21 @@ mod tests {
     #[test]
     fn votes_of_both_protocols_are_recognized() {
         let (candidate, term) = (NodeId(0x8e9e_05c5), 3);
-        for ballot in [raft::VoteKind::Real, raft::VoteKind::Pre] {
+        for kind in [raft::VoteKind::Real, raft::VoteKind::Pre] {
             for (decision, granted) in [
-                (raft::Decision::Voted { candidate, ballot, term }, true),
-                (raft::Decision::RefusedVote { candidate, ballot, term, because: raft::VoteRejection::Leads }, false),
-                (raft::Decision::KeptWaiting { candidate, leader: NodeId(1), left: Duration::ZERO }, false),
+                (raft::Decision::Voted { candidate, kind, term }, true),
+                (raft::Decision::RejectedVote { candidate, kind, term, because: raft::VoteRejection::Leads }, false),
+                (raft::Decision::PreVoteDeferred { candidate, leader: NodeId(1), left: Duration::ZERO }, false),
             ] {
                 assert_eq!(Event::from(&decision).vote(), Some(("8e9e05c5", granted)), "{decision}");
             }
         }
         assert_eq!(Event::from(&raft::Decision::Won { term, votes: 2, of: 3 }).vote(), None);
         let vote = |leader| zab::Vote { epoch: 1, zxid: 5, leader };
-        for decision in
-            [zab::Decision::Looks { round: 1, vote: vote(12) }, zab::Decision::Prefers { vote: vote(12), over: vote(1) }]
-        {
+        for decision in [
+            zab::Decision::ElectionStarted { round: 1, vote: vote(12) },
+            zab::Decision::Prefers { vote: vote(12), over: vote(1) },
+        ] {
             assert_eq!(Event::from(&decision).vote(), Some(("12", true)), "{decision}");
         }
         assert_eq!(Event::from(&zab::Decision::Leads { epoch: 1, last: Position::ZERO, have: 2, of: 3 }).vote(), None);

@@ -6,10 +6,10 @@ use raft::{CampaignReason, Decision, Ineligibility, StepDownReason, VoteKind, Vo
 
 /// Whether the leadership history is reconstructed from this decision, so that it must never be throttled.
 pub fn affects_leadership(decision: &Decision) -> bool {
-    let is_transfer_campaign = matches!(decision, Decision::Stood { why: CampaignReason::Transfer { .. }, .. });
+    let is_transfer_campaign = matches!(decision, Decision::Campaigned { why: CampaignReason::Transfer { .. }, .. });
     let changes_leader = matches!(
         decision,
-        Decision::Won { .. } | Decision::SteppedDown { .. } | Decision::HandsOver { .. } | Decision::Transfers { .. }
+        Decision::Won { .. } | Decision::SteppedDown { .. } | Decision::LeadershipTransfer { .. } | Decision::Transfers { .. }
     );
     changes_leader || is_transfer_campaign
 }
@@ -17,43 +17,43 @@ pub fn affects_leadership(decision: &Decision) -> bool {
 impl From<&Decision> for Event {
     fn from(decision: &Decision) -> Event {
         match *decision {
-            Decision::Stood { ballot, term, why: reason } => {
-                Event::Campaigned { term, pre_vote: ballot == VoteKind::Pre, reason: reason.into() }
+            Decision::Campaigned { kind, term, why: reason } => {
+                Event::Campaigned { term, pre_vote: kind == VoteKind::Pre, reason: reason.into() }
             }
-            Decision::DidNotStand(reason) => Event::CampaignSkipped { reason: reason.into() },
-            Decision::StoodBack { before, asked_first: true, .. } => {
+            Decision::CampaignSkipped(reason) => Event::CampaignSkipped { reason: reason.into() },
+            Decision::Withdrew { before, asked_first: true, .. } => {
                 Event::CampaignWithdrawn { candidate: before.to_string(), reason: Reason::PeerCampaignedFirst }
             }
-            Decision::StoodBack { before, theirs, mine, .. } => Event::CampaignWithdrawn {
+            Decision::Withdrew { before, theirs, mine, .. } => Event::CampaignWithdrawn {
                 candidate: before.to_string(),
                 reason: if theirs == mine { Reason::PeerHasHigherId } else { Reason::PeerHasNewerLog },
             },
             Decision::Won { term, votes, of } => Event::Leading { term, votes, voters: of },
-            Decision::Lost { ballot, term, against, of } => {
-                Event::CampaignLost { term, pre_vote: ballot == VoteKind::Pre, rejections: against, voters: of }
+            Decision::Lost { kind, term, against, of } => {
+                Event::CampaignLost { term, pre_vote: kind == VoteKind::Pre, rejections: against, voters: of }
             }
-            Decision::Voted { candidate, ballot, term } => {
-                Event::VoteGranted { candidate: candidate.to_string(), term, pre_vote: ballot == VoteKind::Pre }
+            Decision::Voted { candidate, kind, term } => {
+                Event::VoteGranted { candidate: candidate.to_string(), term, pre_vote: kind == VoteKind::Pre }
             }
-            Decision::RefusedVote { candidate, ballot, term, because: reason } => Event::VoteRejected {
+            Decision::RejectedVote { candidate, kind, term, because: reason } => Event::VoteRejected {
                 candidate: candidate.to_string(),
                 term,
-                pre_vote: ballot == VoteKind::Pre,
+                pre_vote: kind == VoteKind::Pre,
                 reason: reason.into(),
             },
-            Decision::KeptWaiting { candidate, .. } => Event::VoteDeferred { candidate: candidate.to_string() },
+            Decision::PreVoteDeferred { candidate, .. } => Event::VoteDeferred { candidate: candidate.to_string() },
             Decision::AdoptedTerm { term, from } => Event::TermAdopted { peer: from.to_string(), term },
             Decision::SteppedDown { term, because: reason } => Event::SteppedDown { term: Some(term), reason: reason.into() },
-            Decision::HandsOver { because: reason } => Event::TransferNeeded { reason: reason.into() },
-            Decision::WasAway { lasted } => Event::Paused { elapsed_ms: millis(lasted) },
-            Decision::ToldOfTerm { leader, mine, .. } => Event::TermReported { leader: leader.to_string(), term: mine },
-            Decision::RefusedAppend { leader, previous, .. } => {
+            Decision::LeadershipTransfer { because: reason } => Event::TransferNeeded { reason: reason.into() },
+            Decision::Paused { lasted } => Event::Paused { elapsed_ms: millis(lasted) },
+            Decision::StaleLeader { leader, mine, .. } => Event::TermReported { leader: leader.to_string(), term: mine },
+            Decision::RejectedAppend { leader, previous, .. } => {
                 Event::AppendRejected { peer: leader.to_string(), index: previous.index }
             }
             Decision::ContradictsCommitted { from, entry, .. } => {
                 Event::AppendRejected { peer: from.to_string(), index: entry.index }
             }
-            Decision::Nonsense { from, .. } => {
+            Decision::ProtocolViolation { from, .. } => {
                 Event::MessageIgnored { peer: from.to_string(), reason: Reason::ProtocolViolation }
             }
             Decision::NotLeader { from, .. } => Event::MessageIgnored { peer: from.to_string(), reason: Reason::NotLeader },
@@ -61,7 +61,7 @@ impl From<&Decision> for Event {
                 Event::FollowerLostEntries { peer: follower.to_string(), matched }
             }
             Decision::SendsSnapshot { to, needs, .. } => Event::SendingSnapshot { peer: to.to_string(), index: needs },
-            Decision::RefusedSnapshot { from, index, .. } => Event::SnapshotRejected { peer: from.to_string(), index },
+            Decision::RejectedSnapshot { from, index, .. } => Event::SnapshotRejected { peer: from.to_string(), index },
             Decision::Transfers { to, .. } => Event::TransferStarted { to: to.to_string() },
             Decision::TransferEnded { to, .. } => Event::TransferFailed { to: to.to_string() },
             Decision::Forgot { from, .. } => Event::DataForgotten { peer: from.to_string() },
@@ -72,7 +72,7 @@ impl From<&Decision> for Event {
                 outgoing: old.iter().map(NodeId::to_string).collect(),
                 learners: configuration.learners.difference(old).map(NodeId::to_string).collect(),
             },
-            Decision::HeardOfCommit { from, entry } => Event::CommitLearned { peer: from.to_string(), index: entry.index },
+            Decision::CommitReceived { from, entry } => Event::CommitLearned { peer: from.to_string(), index: entry.index },
             Decision::ChangeWaits { entry, .. } => Event::MembershipChangeDeferred { index: entry },
         }
     }
@@ -111,12 +111,12 @@ impl From<VoteRejection> for Reason {
         match reason {
             VoteRejection::Lease { .. } => Reason::LeaseActive,
             VoteRejection::Leads => Reason::IsLeader,
-            VoteRejection::PromisedBefore { .. } => Reason::RecentlyRestarted,
+            VoteRejection::LeaseBeforeRestart { .. } => Reason::RecentlyRestarted,
             VoteRejection::LogBehind { .. } | VoteRejection::LacksCommitted { .. } => Reason::PeerBehind,
             VoteRejection::AlreadyVoted { .. } => Reason::AlreadyVoted,
             VoteRejection::LeaderKnown { .. } => Reason::LeaderKnown,
             VoteRejection::LowerTerm { .. } => Reason::StaleTerm,
-            VoteRejection::StandsItself => Reason::IsCandidate,
+            VoteRejection::IsCandidate => Reason::IsCandidate,
             VoteRejection::Abstains => Reason::DataLost,
         }
     }
@@ -125,8 +125,8 @@ impl From<VoteRejection> for Reason {
 impl From<StepDownReason> for Reason {
     fn from(reason: StepDownReason) -> Reason {
         match reason {
-            StepDownReason::QuorumLost { heard, of, lasted } => {
-                Reason::QuorumLost { reachable: heard, voters: of, elapsed_ms: millis(lasted) }
+            StepDownReason::QuorumLost { active, of, lasted } => {
+                Reason::QuorumLost { reachable: active, voters: of, elapsed_ms: millis(lasted) }
             }
             StepDownReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
             StepDownReason::NotAVoter => Reason::NotVoter,

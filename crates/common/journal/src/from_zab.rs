@@ -7,31 +7,29 @@ use zab::{Decision, DropLearnerReason, FinalizeWaitEndReason, LeaveReason, Split
 impl From<&Decision> for Event {
     fn from(decision: &Decision) -> Event {
         match *decision {
-            Decision::Looks { round, vote } => {
+            Decision::ElectionStarted { round, vote } => {
                 Event::Looking { round, candidate: (vote.leader >= 0).then(|| vote.leader.to_string()) }
             }
-            Decision::LooksUntrusted { round } => Event::Looking { round, candidate: None },
+            Decision::UntrustedElectionStarted { round } => Event::Looking { round, candidate: None },
             Decision::Forgot { .. } => Event::CampaignSkipped { reason: Reason::DataLost },
             Decision::VotesAgain { last } => Event::VotingResumed { committed: last.zxid() },
-            Decision::WasAway { lasted } => Event::Paused { elapsed_ms: millis(lasted) },
+            Decision::Paused { lasted } => Event::Paused { elapsed_ms: millis(lasted) },
             Decision::JoinedRound { round, from, .. } => Event::RoundJoined { peer: decimal(from), round },
             Decision::Prefers { vote, .. } => Event::VoteChanged { candidate: vote.leader.to_string() },
-            Decision::NotEnough { agree, of } => Event::NoQuorum { votes: agree, voters: of },
+            Decision::NoQuorum { agree, of } => Event::NoQuorum { votes: agree, voters: of },
             Decision::Elected { leader, round, agree, of, because: reason } => {
                 Event::ElectionEnded { leader: decimal(leader), round, votes: agree, voters: of, down: voters_down(reason) }
             }
             Decision::Joins { leader, round } => Event::LeaderFound { leader: decimal(leader), round },
             Decision::Leads { epoch, have, of, .. } => Event::Leading { term: epoch, votes: have, voters: of },
             Decision::Serves { leader, epoch } => Event::Following { leader: decimal(leader), term: epoch },
-            Decision::BringsUpToDate { learner, from, .. } => {
+            Decision::LearnerSyncStarted { learner, from, .. } => {
                 Event::SyncingLearner { peer: decimal(learner), zxid: from.map(zxid) }
             }
-            Decision::KeepsAway { leader, times, pause } => {
+            Decision::Backoff { leader, times, pause } => {
                 Event::JoinDelayed { leader: decimal(leader), attempts: times, delay_ms: millis(pause) }
             }
-            Decision::IsBroughtUpToDate { leader, from, .. } => {
-                Event::SyncingWithLeader { leader: decimal(leader), zxid: zxid(from) }
-            }
+            Decision::SyncStarted { leader, from, .. } => Event::SyncingWithLeader { leader: decimal(leader), zxid: zxid(from) },
             Decision::WantsSnapshot { leader, .. } => Event::SnapshotRequested { leader: decimal(leader) },
             Decision::Reconfigured { version, voters } => Event::Reconfigured { zxid: zxid(version), voters },
             Decision::Split(SplitDecision::IgnoresPeer { peer, .. } | SplitDecision::Superseded { peer }) => {
@@ -43,10 +41,12 @@ impl From<&Decision> for Event {
             }
             Decision::Left { leader, because: reason } => Event::LeaderLeft { leader: decimal(leader), reason: reason.into() },
             Decision::StoppedLeading { epoch, because: reason } => Event::SteppedDown { term: epoch, reason: reason.into() },
-            Decision::Dismissed { learner, because: reason } => {
+            Decision::LearnerDropped { learner, because: reason } => {
                 Event::LearnerDropped { peer: decimal(learner), reason: reason.into() }
             }
-            Decision::Nonsense { from, .. } => Event::MessageIgnored { peer: decimal(from), reason: Reason::ProtocolViolation },
+            Decision::ProtocolViolation { from, .. } => {
+                Event::MessageIgnored { peer: decimal(from), reason: Reason::ProtocolViolation }
+            }
         }
     }
 }
@@ -59,10 +59,10 @@ impl From<LeaveReason> for Reason {
             LeaveReason::Unreachable { .. } => Reason::Unreachable,
             LeaveReason::Silence { lasted } => Reason::PeerSilent { elapsed_ms: millis(lasted) },
             LeaveReason::OldEpoch { .. } => Reason::StaleTerm,
-            LeaveReason::HandsOver { .. } | LeaveReason::ROLE_CHANGED | LeaveReason::Separated => Reason::Reconfigured,
+            LeaveReason::LeadershipTransfer { .. } | LeaveReason::ROLE_CHANGED | LeaveReason::Separated => Reason::Reconfigured,
             LeaveReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
             LeaveReason::Diverged { .. } => Reason::DataLost,
-            LeaveReason::Nonsense { .. } => Reason::ProtocolViolation,
+            LeaveReason::ProtocolViolation { .. } => Reason::ProtocolViolation,
         }
     }
 }
@@ -70,17 +70,17 @@ impl From<LeaveReason> for Reason {
 impl From<StepDownReason> for Reason {
     fn from(reason: StepDownReason) -> Reason {
         match reason {
-            StepDownReason::QuorumLost { heard, of, lasted } => {
-                Reason::QuorumLost { reachable: heard, voters: of, elapsed_ms: millis(lasted) }
+            StepDownReason::QuorumLost { active, of, lasted } => {
+                Reason::QuorumLost { reachable: active, voters: of, elapsed_ms: millis(lasted) }
             }
-            StepDownReason::NotEnoughCame { .. } | StepDownReason::VoterLooksElsewhere { .. } => Reason::QuorumNotFormed,
+            StepDownReason::QuorumTimeout { .. } | StepDownReason::VoterLooksElsewhere { .. } => Reason::QuorumNotFormed,
             StepDownReason::FollowerAhead { .. } => Reason::PeerAhead,
-            StepDownReason::PromisedElsewhere { .. } => Reason::StaleTerm,
+            StepDownReason::HigherEpoch { .. } => Reason::StaleTerm,
             StepDownReason::DiskStuck { lasted } => Reason::DiskStalled { elapsed_ms: millis(lasted) },
             StepDownReason::EpochFull { .. } => Reason::ZxidsExhausted,
             StepDownReason::Replaced { .. } | StepDownReason::Separated => Reason::Reconfigured,
-            StepDownReason::OldList { .. } => Reason::StaleConfiguration,
-            StepDownReason::HandsOver { .. } => Reason::Transfer,
+            StepDownReason::StaleConfiguration { .. } => Reason::StaleConfiguration,
+            StepDownReason::LeadershipTransfer { .. } => Reason::Transfer,
         }
     }
 }
@@ -88,22 +88,22 @@ impl From<StepDownReason> for Reason {
 impl From<DropLearnerReason> for Reason {
     fn from(reason: DropLearnerReason) -> Reason {
         match reason {
-            DropLearnerReason::DoesNotLead | DropLearnerReason::CameTooEarly { .. } => Reason::NotLeader,
+            DropLearnerReason::DoesNotLead | DropLearnerReason::NotElected { .. } => Reason::NotLeader,
             DropLearnerReason::Ahead { .. } => Reason::PeerAhead,
-            DropLearnerReason::LaterList { .. } => Reason::StaleConfiguration,
+            DropLearnerReason::NewerConfiguration { .. } => Reason::StaleConfiguration,
             DropLearnerReason::Silence { lasted } => Reason::PeerSilent { elapsed_ms: millis(lasted) },
             DropLearnerReason::NoAck { lasted, .. } => Reason::AckTimeout { elapsed_ms: millis(lasted) },
             DropLearnerReason::Lags { .. } => Reason::PeerBehind,
             DropLearnerReason::LogTooShort { .. } => Reason::LogCompacted,
             DropLearnerReason::SnapshotLost => Reason::SnapshotFailed,
-            DropLearnerReason::Nonsense { .. } => Reason::ProtocolViolation,
+            DropLearnerReason::ProtocolViolation { .. } => Reason::ProtocolViolation,
         }
     }
 }
 
 fn voters_down(reason: FinalizeWaitEndReason) -> Option<usize> {
     match reason {
-        FinalizeWaitEndReason::NobodyLeft { absent, .. } => Some(absent),
+        FinalizeWaitEndReason::AllVoted { absent, .. } => Some(absent),
         FinalizeWaitEndReason::Silence { .. } => None,
     }
 }

@@ -177,7 +177,7 @@ pub struct ProtocolState {
     pub committed: Position,
     /// See [`consensus::Consensus::serving`].
     pub serving: bool,
-    /// Whether the state machine's timers may fire. See [`consensus::Consensus::is_sure`].
+    /// Whether the state machine's timers may fire. See [`consensus::Consensus::is_role_confirmed`].
     pub timers_enabled: bool,
     /// See [`consensus::Consensus::keeps_sessions_alive`].
     pub keeps_sessions_alive: bool,

@@ -194,19 +194,19 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.forward(now, leadership, is_bound, requests, effects)
             }
             ProtocolCommand::ReturnToForwarder { to, requests } => {
-                self.step(now, Input::Tell { to, note: SideMessage::Request(requests) }, effects);
+                self.step(now, Input::SendSideMessage { to, note: SideMessage::Request(requests) }, effects);
             }
             ProtocolCommand::Reconfigure { leadership, change, call } => {
                 self.reconfigure(now, leadership, change, &call, effects)
             }
 
             ProtocolCommand::SendSessionMessage { leadership, to, note } if self.is_current(leadership) => {
-                self.step(now, Input::Tell { to, note: SideMessage::Sessions(note) }, effects);
+                self.step(now, Input::SendSideMessage { to, note: SideMessage::Sessions(note) }, effects);
             }
             ProtocolCommand::CloseLink { leadership, peer, .. } if self.is_current(leadership) => {
                 effects.push(ProtocolEffect::Disconnect { peer, link: LinkKind::Quorum });
                 // Disconnect immediately: a later SYNC on this link would imply that the write succeeded.
-                self.handle(now, Input::Disconnected { peer, link: LinkKind::Quorum, how: LinkLoss::Lost }, effects);
+                self.handle(now, Input::Disconnected { peer, link: LinkKind::Quorum, cause: LinkLoss::Lost }, effects);
             }
             ProtocolCommand::SendSessionMessage { .. } | ProtocolCommand::CloseLink { .. } => {}
 
@@ -368,7 +368,7 @@ impl<C: Consensus> ProtocolRunner<C> {
 
         Self::report_not_sent(requests.extract_if(.., |request| request.call.has_ended()).collect(), effects);
         let (ids, proposals): (Vec<RequestId>, _) = requests.into_iter().map(|it| (it.id, (it.kind, it.encoded))).unzip();
-        if let Err(reason) = self.try_step(now, Input::Tell { to, note: SideMessage::Request(proposals) }, effects) {
+        if let Err(reason) = self.try_step(now, Input::SendSideMessage { to, note: SideMessage::Request(proposals) }, effects) {
             effects.push(ProtocolEffect::Report(ProtocolReport::ForwardRejected(ids, reason)));
         }
     }
@@ -521,7 +521,7 @@ impl<C: Consensus> ProtocolRunner<C> {
             epoch: self.consensus.epoch(),
             committed: self.consensus.committed(),
             serving: self.consensus.serving(),
-            timers_enabled: self.consensus.is_sure(),
+            timers_enabled: self.consensus.is_role_confirmed(),
             keeps_sessions_alive: self.consensus.keeps_sessions_alive(),
             binds_forwarded_writes: self.consensus.binds_forwarded_writes(),
         };
@@ -587,7 +587,7 @@ impl<C: Consensus> ProtocolRunner<C> {
                     effects.push(report(ProtocolReport::Installing));
                     ProtocolEffect::InstallSnapshot { snapshot, entries }
                 }
-                Output::Told { from, note } => self.track_backlog(ProtocolReport::SideMessage(from, note)),
+                Output::SideMessageReceived { from, note } => self.track_backlog(ProtocolReport::SideMessage(from, note)),
                 Output::ChangeRole { epoch, role } => {
                     self.on_role(epoch, role, effects);
                     ProtocolEffect::ChangeRole { epoch, role }

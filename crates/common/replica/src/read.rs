@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Serving a confirmed read later is safe, because the state machine only advances. An expensive read runs incrementally, one
-//! step per iteration, and cheap reads overtake it ([`StateMachine::begin_attend`]).
+//! step per iteration, and cheap reads overtake it ([`StateMachine::begin_read`]).
 
 use crate::context::Context;
 use crate::overload::BOOKKEEPING_BYTES;
@@ -192,7 +192,7 @@ impl<Q> PendingReads<Q> {
     /// Aborts incremental reads before the state machine is replaced or rolled back.
     pub(crate) fn abort_long_reads<M: StateMachine>(&mut self, machine: &mut M, effects: &mut Effects<M>) {
         for LongRead { token, query, .. } in core::mem::take(&mut self.long_reads) {
-            machine.end_attend(query);
+            machine.end_read(query);
             effects.push(Effect::Respond { token, result: RequestResult::Rejected(Rejection::LeaderChanged) });
         }
     }
@@ -218,13 +218,13 @@ impl<Q> PendingReads<Q> {
 
     /// Queries with small responses bypass the queue, so that heavy reads cannot delay keep-alives.
     fn make_ready<M: StateMachine<Query = Q>>(&mut self, machine: &mut M, read: PendingRead<Q>, effects: &mut Effects<M>) {
-        if M::takes_turns(&read.query) { self.ready.push_back(read) } else { self.serve(machine, read, effects) }
+        if M::is_queued(&read.query) { self.ready.push_back(read) } else { self.serve(machine, read, effects) }
     }
 
     fn serve<M: StateMachine<Query = Q>>(&mut self, machine: &mut M, read: PendingRead<Q>, effects: &mut Effects<M>) {
         self.untrack(&read);
         let (token, applied) = (read.token, machine.applied());
-        match machine.begin_attend(read.query) {
+        match machine.begin_read(read.query) {
             Ok(response) => self.respond::<M>(token, applied, response, effects),
             Err(query) => self.long_reads.push_back(LongRead { token, applied, query }),
         }
@@ -237,7 +237,7 @@ impl<Q> PendingReads<Q> {
         let Some(&LongRead { token, applied, query }) = self.long_reads.front() else { return };
 
         self.long_read_stepped = true;
-        if let Some(response) = machine.continue_attend(query) {
+        if let Some(response) = machine.continue_read(query) {
             self.long_reads.pop_front();
             self.respond::<M>(token, applied, response, effects);
         }

@@ -109,7 +109,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             self.applier.begin_iteration();
         }
         (self.ctx.now, self.ctx.wall) = (now, wall);
-        self.machine.tell_time(now, wall);
+        self.machine.set_time(now, wall);
 
         // Resume the work that yielded to the driver.
         self.reads.serve_ready(&self.ctx, &mut self.machine, effects);
@@ -341,7 +341,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             self.writes.on_new_leadership();
             self.timers.commands.clear();
             if take(&mut self.ctx.is_leading) {
-                self.machine.abandon();
+                self.machine.on_step_down();
             }
         }
 

@@ -37,7 +37,7 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             return;
         }
 
-        let reply = self.machine.hear(self.ctx.now, from, message);
+        let reply = self.machine.on_session_message(self.ctx.now, from, message);
         if let Some(request) = self.machine.take_session_request() {
             let request = WriteRequest { from, ..self.begin_request(None, request) };
             self.writes.unsent.push(request);

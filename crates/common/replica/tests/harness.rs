@@ -95,22 +95,22 @@ impl StateMachine for List {
     fn read(&self, query: ListQuery) -> Vec<Bytes> {
         if matches!(query, ListQuery::Ping) { Vec::new() } else { self.items.clone() }
     }
-    fn begin_attend(&mut self, query: ListQuery) -> Result<Vec<Bytes>, LongQueryId> {
+    fn begin_read(&mut self, query: ListQuery) -> Result<Vec<Bytes>, LongQueryId> {
         if matches!(query, ListQuery::Incremental) {
             self.long_reads.push(STEPS);
             return Err(LongQueryId(self.long_reads.len() as u64 - 1));
         }
-        Ok(self.attend(query))
+        Ok(self.read_mut(query))
     }
-    fn continue_attend(&mut self, query: LongQueryId) -> Option<Vec<Bytes>> {
+    fn continue_read(&mut self, query: LongQueryId) -> Option<Vec<Bytes>> {
         let remaining = &mut self.long_reads[query.0 as usize];
         *remaining -= 1;
         (*remaining == 0).then(|| self.items.clone())
     }
-    fn end_attend(&mut self, query: LongQueryId) {
+    fn end_read(&mut self, query: LongQueryId) {
         assert_ne!(self.long_reads[query.0 as usize], 0, "query already completed");
     }
-    fn takes_turns(query: &ListQuery) -> bool {
+    fn is_queued(query: &ListQuery) -> bool {
         !matches!(query, ListQuery::Ping)
     }
     fn query_bytes(query: &ListQuery) -> usize {
@@ -418,7 +418,7 @@ impl Cluster {
     pub(crate) fn kill(&mut self, victim: NodeId) {
         self.dead.insert(victim);
         for id in ids().into_iter().filter(|&id| id != victim) {
-            self.step(id, Input::Disconnected { peer: victim, link: LinkKind::Peer, how: LinkLoss::Refused });
+            self.step(id, Input::Disconnected { peer: victim, link: LinkKind::Peer, cause: LinkLoss::Refused });
         }
     }
 

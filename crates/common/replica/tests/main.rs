@@ -241,7 +241,7 @@ fn leader_disconnect_does_not_shorten_request_timeout() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.blocked_links.insert((follower, leader));
     let token = cluster.write(follower, "x");
-    cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, how: LinkLoss::Lost });
+    cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, cause: LinkLoss::Lost });
     cluster.advance(Duration::from_millis(6_900));
     assert_eq!(cluster.response(follower, token), None);
     cluster.advance(Duration::from_millis(200));

@@ -130,12 +130,12 @@ fn follower_announces_apply_lag_slow_disk_and_lost_links() {
     member.applied_max = u64::MAX;
     assert_eq!(member.announcement_after(1), "100 ready=3");
     for (ticket, seconds, announcement) in [(Ticket(1), 2, "100"), (Ticket(2), 1, "100 ready=3")] {
-        member.protocol.consensus_mut().outputs.push(Output::Persist(Persist { ticket, promise: None, append: None }));
+        member.protocol.consensus_mut().outputs.push(Output::Persist(Persist { ticket, hard_state: None, append: None }));
         member.run(seconds);
         member.handle(Input::Persisted { ticket });
         assert_eq!(member.announcement_after(60), announcement);
     }
-    member.handle(Input::Disconnected { peer: NodeId(3), link: LinkKind::Peer, how: LinkLoss::Lost });
+    member.handle(Input::Disconnected { peer: NodeId(3), link: LinkKind::Peer, cause: LinkLoss::Lost });
     assert_eq!(member.announcement_after(1), "100 ready=2");
 }
 

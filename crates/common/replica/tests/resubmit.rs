@@ -140,7 +140,7 @@ fn write_waits_for_the_request_timeout_if_the_same_leader_returns() {
     let (mut cluster, [leader, follower, _]) = cluster();
     let token = cluster.write(follower, "a");
     cluster.in_flight.clear();
-    cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, how: LinkLoss::Lost });
+    cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, cause: LinkLoss::Lost });
     cluster.advance(Duration::from_secs(2));
     assert_eq!(cluster.response(follower, token), None);
     cluster.step(follower, Input::Connected { peer: leader, link: LinkKind::Peer, incarnation: 1 });

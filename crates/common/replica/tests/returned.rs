@@ -71,7 +71,7 @@ fn canceled_write_counts_as_a_timeout_only_after_a_long_wait() {
         let mut cluster = Cluster::new(&Options::default());
         let (leader, follower) = (cluster.leader(), cluster.follower());
         cluster.advance(Duration::from_millis(500));
-        cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, how: LinkLoss::Lost });
+        cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, cause: LinkLoss::Lost });
 
         let call = CallGuard::begin();
         cluster.write_in_call(follower, "unsent", &call);

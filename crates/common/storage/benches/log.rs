@@ -36,7 +36,7 @@ impl Writer {
         let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: self.data.clone() };
         let after = Position::new(u64::from(self.last > 0), self.last);
         let entries = (self.last + 1..=self.last + count).map(entry).collect();
-        let persist = Persist { ticket: Ticket(1), promise: None, append: Some(Append { after, entries }) };
+        let persist = Persist { ticket: Ticket(1), hard_state: None, append: Some(Append { after, entries }) };
         self.log.write(&[persist]).expect("write");
         self.log.sync().expect("sync");
         self.last += count;

@@ -346,13 +346,13 @@ impl Log {
     /// Encodes `persist` into pending records.
     fn add(&mut self, persist: &Persist) -> Result<(), DiskError> {
         let Some(Append { after, entries }) = &persist.append else {
-            return match &persist.promise {
+            return match &persist.hard_state {
                 Some(hard_state) => self.add_record(Some(hard_state), None),
                 None => Ok(()),
             };
         };
         assert!(self.history.contains(*after), "log ends at {} and does not contain {after}", self.history.last());
-        let (mut hard_state, mut after, mut rest) = (persist.promise.as_ref(), *after, &entries[..]);
+        let (mut hard_state, mut after, mut rest) = (persist.hard_state.as_ref(), *after, &entries[..]);
         loop {
             let (chunk, remaining) = rest.split_at(self.entries_per_record(rest));
             self.add_record(hard_state.take(), Some((after, chunk)))?;

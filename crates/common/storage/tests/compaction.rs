@@ -20,7 +20,7 @@ fn create_log(disk: &MemoryDisk) -> Log {
 
 fn append(log: &mut Log, index: u64) {
     let append = Append { after: log.last(), entries: vec![entry(index)] };
-    log.write(&[Persist { ticket: Ticket(index), promise: None, append: Some(append) }]).unwrap();
+    log.write(&[Persist { ticket: Ticket(index), hard_state: None, append: Some(append) }]).unwrap();
 }
 
 /// Creates a log with entries `1..=last`.
@@ -43,7 +43,7 @@ fn reset_is_crash_atomic() {
         let disk = MemoryDisk::new();
         let mut log = log_with_entries(&disk, 100);
         let hard_state = HardState { epoch: 4, vote: Some(NodeId(2)), ..HARD_STATE };
-        log.write(&[Persist { ticket: Ticket(1), promise: Some(hard_state), append: None }]).unwrap();
+        log.write(&[Persist { ticket: Ticket(1), hard_state: Some(hard_state), append: None }]).unwrap();
         log.sync().unwrap();
         disk.crash_after(operations);
         let completed = log.reset_to(snapshot).is_ok();
@@ -144,7 +144,7 @@ fn compacting_past_durable_position_panics() {
 fn failed_sync_poisons_log() {
     let disk = MemoryDisk::new();
     let mut log = log_with_entries(&disk, 3);
-    let persist = Persist { ticket: Ticket(9), promise: Some(HARD_STATE), append: None };
+    let persist = Persist { ticket: Ticket(9), hard_state: Some(HARD_STATE), append: None };
     log.write(std::slice::from_ref(&persist)).unwrap();
     disk.fail_syncs();
     assert!(log.sync().is_err());

@@ -48,7 +48,7 @@ fn large_entries_are_written_once_and_small_ones_wait_for_few_zeros() {
             let entry =
                 Entry { position: Position::new(1, after.index + 1), kind: EntryKind::Command, data: vec![1; bytes].into() };
             let append = Some(Append { after, entries: vec![entry] });
-            log.write(&[Persist { ticket: Ticket(1), promise: None, append }]).unwrap();
+            log.write(&[Persist { ticket: Ticket(1), hard_state: None, append }]).unwrap();
             log.sync().unwrap();
         }
         disk.take_sync_sizes()
@@ -129,7 +129,7 @@ fn append(epoch: u64, index: u64) -> Persist {
     let (position, after) = (Position::new(epoch, index), Position::new(1, index - 1));
     let entry = Entry { position, kind: EntryKind::Command, data: Bytes::from(format!("{epoch:06}")) };
     let append = Append { after: if index == 1 { Position::ZERO } else { after }, entries: vec![entry] };
-    Persist { ticket: Ticket(0), promise: None, append: Some(append) }
+    Persist { ticket: Ticket(0), hard_state: None, append: Some(append) }
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn oversized_entry_gets_its_own_segment() {
     for index in 1..=3 {
         let after = if index == 1 { Position::ZERO } else { Position::new(1, index - 1) };
         let append = Some(Append { after, entries: vec![large(index)] });
-        log.write(&[Persist { ticket: Ticket(index), promise: None, append }]).unwrap();
+        log.write(&[Persist { ticket: Ticket(index), hard_state: None, append }]).unwrap();
     }
     log.sync().unwrap();
     let log = Log::open(&disk.after_the_worst_power_failure().disk(), SMALL, IDENTITY).unwrap();

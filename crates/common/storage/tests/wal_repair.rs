@@ -10,8 +10,8 @@ fn append(log: &mut Log, after: Position, epoch: u64, committed: u64) {
     let position = Position::new(epoch, after.index + 1);
     let entries =
         vec![Entry { position, kind: EntryKind::Command, data: format!("<{epoch}.{}>", position.index).repeat(60).into() }];
-    let promise = Some(HardState { epoch, current: 0, vote: Some(NodeId(epoch)), committed });
-    log.write(&[Persist { ticket: Ticket(0), promise, append: Some(Append { after, entries }) }]).unwrap();
+    let hard_state = Some(HardState { epoch, current: 0, vote: Some(NodeId(epoch)), committed });
+    log.write(&[Persist { ticket: Ticket(0), hard_state, append: Some(Append { after, entries }) }]).unwrap();
     log.sync().unwrap();
 }
 

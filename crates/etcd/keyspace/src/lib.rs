@@ -390,7 +390,7 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
     type Event = Infallible;
     type Cursor = SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, _wall: WallTime) {
+    fn set_time(&mut self, now: Instant, _wall: WallTime) {
         if now != self.expiry.now() {
             self.step_budget = self.keys_per_step;
         }
@@ -402,7 +402,7 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
         request
     }
 
-    fn abandon(&mut self) {
+    fn on_step_down(&mut self) {
         self.expiry.demote();
     }
 
@@ -473,7 +473,7 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
         }
     }
 
-    fn attend(&mut self, query: Query) -> KeyspaceResult {
+    fn read_mut(&mut self, query: Query) -> KeyspaceResult {
         match query {
             Query::LeaseRenew { id } => self.renew(id).map(KeyspaceResponse::LeaseRenewal).ok_or(KeyspaceError::LeaseNotFound),
             Query::LeaseRenewBatch(ids) => {
@@ -483,19 +483,19 @@ impl<V: ValueStore> StateMachine for Keyspace<V> {
         }
     }
 
-    fn begin_attend(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
+    fn begin_read(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
         self.start_incremental_query(query)
     }
 
-    fn continue_attend(&mut self, query: LongQueryId) -> Option<KeyspaceResult> {
+    fn continue_read(&mut self, query: LongQueryId) -> Option<KeyspaceResult> {
         self.step_incremental_query(query)
     }
 
-    fn end_attend(&mut self, query: LongQueryId) {
+    fn end_read(&mut self, query: LongQueryId) {
         self.abort_incremental_query(query);
     }
 
-    fn takes_turns(query: &Query) -> bool {
+    fn is_queued(query: &Query) -> bool {
         sizes::is_throttled(query)
     }
 

@@ -31,7 +31,7 @@ impl<V: ValueStore> Keyspace<V> {
                 Ok(range_fetch) => self.fetch(range_fetch, None),
                 Err(error) => Ok(Err(error)),
             },
-            query => Ok(self.attend(query)),
+            query => Ok(self.read_mut(query)),
         }
     }
 

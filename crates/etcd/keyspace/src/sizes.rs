@@ -81,7 +81,7 @@ pub(crate) fn query_bytes(query: &Query) -> usize {
     }
 }
 
-/// See [`consensus::StateMachine::takes_turns`]. Keep-alives are exempt because they take effect only when processed, so heavy
+/// See [`consensus::StateMachine::is_queued`]. Keep-alives are exempt because they take effect only when processed, so heavy
 /// reads must not delay them. Single-key existence checks are exempt because health checks use them.
 pub(crate) fn is_throttled(query: &Query) -> bool {
     match query.inner() {

@@ -322,8 +322,8 @@ fn incremental_read_is_authorized_at_start() {
         revision: None,
         query: Box::new(Query::Range(RangeRequest { serializable: true, ..range("a", "d") })),
     };
-    assert!(matches!(machine.keyspace.begin_attend(query("alice")), Ok(Ok(KeyspaceResponse::Range(_)))));
-    assert!(matches!(machine.keyspace.begin_attend(query("bob")), Ok(response) if response == DENIED));
+    assert!(matches!(machine.keyspace.begin_read(query("alice")), Ok(Ok(KeyspaceResponse::Range(_)))));
+    assert!(matches!(machine.keyspace.begin_read(query("bob")), Ok(response) if response == DENIED));
 }
 
 /// Expected results are from Go etcd 3.6.14 and 3.7.1.

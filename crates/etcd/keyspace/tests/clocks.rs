@@ -126,7 +126,7 @@ impl Cluster {
     /// Followers apply lazily: a member catches up when it is elected.
     fn apply(&mut self, member: usize, upto: usize) {
         let machine = &mut self.machines[member];
-        machine.tell_time(self.now, WallTime::default());
+        machine.set_time(self.now, WallTime::default());
         while (machine.applied().index as usize) < upto {
             let index = machine.applied().index as usize;
             let Entry { term, command, .. } = self.log[index].clone();
@@ -143,7 +143,7 @@ impl Cluster {
     }
 
     fn remaining_and_checkpoint(&mut self, id: i64) -> Option<(Option<i64>, i64)> {
-        self.machines[self.leader].tell_time(self.now, WallTime::default());
+        self.machines[self.leader].set_time(self.now, WallTime::default());
         match self.machines[self.leader].read(Query::Lease { id, keys: false }) {
             Ok(KeyspaceResponse::Lease { lease, .. }) => lease.map(|lease| (lease.expires_in, lease.remaining_ttl)),
             other => panic!("{other:?}"),
@@ -153,8 +153,8 @@ impl Cluster {
     /// Renews a lease the way the server does.
     fn renew(&mut self, id: i64) -> Option<Renewal> {
         let leader = self.leader;
-        self.machines[leader].tell_time(self.now, WallTime::default());
-        let renewal = match self.machines[leader].attend(Query::LeaseRenew { id }) {
+        self.machines[leader].set_time(self.now, WallTime::default());
+        let renewal = match self.machines[leader].read_mut(Query::LeaseRenew { id }) {
             Ok(KeyspaceResponse::LeaseRenewal(renewal)) => renewal,
             Err(keyspace::KeyspaceError::LeaseNotFound) => return None,
             other => panic!("{other:?}"),
@@ -370,7 +370,7 @@ fn renewal_accounts_for_unappended_checkpoint() {
     let half = LeaseCheckpoint { id: 7, remaining_ttl: 30 };
     assert_eq!(due, [Command::LeaseCheckpoint(vec![half])]);
     // Reads are served before due commands are appended.
-    assert_eq!(cluster.machines[cluster.leader].attend(Query::LeaseRenew { id: 7 }), {
+    assert_eq!(cluster.machines[cluster.leader].read_mut(Query::LeaseRenew { id: 7 }), {
         Ok(KeyspaceResponse::LeaseRenewal(Renewal::Renewed { ttl: 60, checkpointed: true }))
     });
     for command in due {
@@ -387,14 +387,14 @@ fn only_leader_runs_lease_timers() {
     let mut follower = Keyspace::<keyspace::MemoryValues>::new();
     let position = |index| Position::new(1, index);
     follower.apply(position(1), Command::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 5 }), &mut Vec::new()).unwrap();
-    follower.tell_time(at(100), WallTime::default());
+    follower.set_time(at(100), WallTime::default());
     assert_eq!(follower.deadline(), Instant::NEVER);
     assert_eq!(follower.due(at(100)), []);
-    assert_eq!(follower.attend(Query::LeaseRenew { id: 7 }), Ok(KeyspaceResponse::LeaseRenewal(Renewal::NotLeader)));
+    assert_eq!(follower.read_mut(Query::LeaseRenew { id: 7 }), Ok(KeyspaceResponse::LeaseRenewal(Renewal::NotLeader)));
     follower.lead(at(100));
     assert_eq!(follower.deadline(), at(103), "half the remaining TTL, including the extension");
     assert_eq!(follower.due(at(106)), [Command::LeaseRevoke { id: 7 }]);
-    assert_eq!(follower.attend(Query::LeaseRenew { id: 7 }), Ok(KeyspaceResponse::LeaseRenewal(Renewal::Expired)));
+    assert_eq!(follower.read_mut(Query::LeaseRenew { id: 7 }), Ok(KeyspaceResponse::LeaseRenewal(Renewal::Expired)));
     follower.abandon();
     assert_eq!(follower.deadline(), Instant::NEVER);
     assert_eq!(follower.due(at(200)), []);

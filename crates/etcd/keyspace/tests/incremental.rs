@@ -24,11 +24,11 @@ fn begin(machine: &mut Machine, request: DeleteRangeRequest) -> bool {
 fn small_commands_share_iteration_budget() {
     let mut machine = machine();
     let at = |millis| Instant::ZERO + Duration::from_millis(millis);
-    machine.keyspace.tell_time(at(1), WallTime::default());
+    machine.keyspace.set_time(at(1), WallTime::default());
     assert!(begin(&mut machine, delete("1", "")) && begin(&mut machine, delete("2", "")));
     assert!(!begin(&mut machine, delete("3", "")), "the budget is two keys per iteration");
     assert!(machine.keyspace.continue_apply(&mut Vec::new()).is_some());
-    machine.keyspace.tell_time(at(2), WallTime::default());
+    machine.keyspace.set_time(at(2), WallTime::default());
     assert!(begin(&mut machine, delete("4", "")) && begin(&mut machine, delete("5", "")));
 }
 
@@ -43,13 +43,13 @@ fn lease_does_not_expire_while_long_command_blocks_keep_alives() {
     let mut now = Instant::ZERO;
     loop {
         now = now + Duration::from_secs(5);
-        machine.keyspace.tell_time(now, WallTime::default());
+        machine.keyspace.set_time(now, WallTime::default());
         if machine.keyspace.continue_apply(&mut Vec::new()).is_some() {
             break;
         }
         assert_eq!(machine.keyspace.deadline(), Instant::NEVER);
     }
     assert_eq!(machine.keyspace.deadline(), deadline + now.since(Instant::ZERO));
-    let renewed = machine.keyspace.attend(Query::LeaseRenew { id: 7 });
+    let renewed = machine.keyspace.read_mut(Query::LeaseRenew { id: 7 });
     assert!(matches!(renewed, Ok(KeyspaceResponse::LeaseRenewal(Renewal::Renewed { ttl: 2, .. }))), "{renewed:?}");
 }

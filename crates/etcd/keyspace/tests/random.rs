@@ -227,7 +227,7 @@ fn apply_incrementally(machine: &mut Machine, model: &Model, command: Command) -
 /// Advances each pending read by one step. Writes and sweeps since its start must not affect its result.
 fn advance_reads(machine: &mut Machine, pending_reads: &mut Vec<(LongQueryId, KeyspaceResult)>) -> Result<(), TestCaseError> {
     for (query, expected) in std::mem::take(pending_reads) {
-        match machine.keyspace.continue_attend(query) {
+        match machine.keyspace.continue_read(query) {
             Some(response) => prop_assert_eq!(response, expected),
             None => pending_reads.push((query, expected)),
         }
@@ -292,7 +292,7 @@ fn run(steps: Vec<Step>, keys_per_step: usize, undeferred_max: usize) -> Result<
             Step::Read(request) => prop_assert_eq!(machine.range(request.clone()), model.range(&request)),
             Step::ReadIncrementally(request) => {
                 let expected = model.range(&request).map(KeyspaceResponse::Range);
-                match machine.keyspace.begin_attend(Query::Range(request)) {
+                match machine.keyspace.begin_read(Query::Range(request)) {
                     Ok(result) => prop_assert_eq!(result, expected),
                     Err(query) => pending_reads.push((query, expected)),
                 }

@@ -114,7 +114,7 @@ impl World {
             page_bytes: 100 << rng.below(6),
         };
         World {
-            watches: WatchDispatcher::new(1, options.clone(), rng.draw()),
+            watches: WatchDispatcher::new(1, options.clone(), rng.next_u64()),
             rng,
             options,
             now: Instant::ZERO,

@@ -209,7 +209,7 @@ fn build_member(
     let mut after = base;
     let mut write = |entries: Vec<Entry>, hard_state: Option<HardState>| -> Result<(), ImportError> {
         let last = entries.last().map_or(after, |last| last.position);
-        target.write(&[Persist { ticket: Ticket(0), promise: hard_state, append: Some(Append { after, entries }) }])?;
+        target.write(&[Persist { ticket: Ticket(0), hard_state, append: Some(Append { after, entries }) }])?;
         after = last;
         Ok(())
     };

@@ -194,9 +194,9 @@ pub fn remove_other_members(
         store.log.sync()
     };
     let append = (!entries.is_empty()).then_some(Append { after, entries });
-    persist(Persist { ticket: Ticket(0), promise: Some(hard_state), append })?;
+    persist(Persist { ticket: Ticket(0), hard_state: Some(hard_state), append })?;
     // The entries must be durable before they are marked as committed.
-    persist(Persist { ticket: Ticket(0), promise: Some(HardState { committed: last, ..hard_state }), append: None })?;
+    persist(Persist { ticket: Ticket(0), hard_state: Some(HardState { committed: last, ..hard_state }), append: None })?;
     store.recovered = store.log.metadata();
 
     // The operator has chosen this data after all. If a marker stays, the next start names it.
@@ -240,7 +240,7 @@ fn skip_lost_revisions(store: &mut OpenedMemberDir) -> Result<Position, RecoverE
     let after = store.log.last();
     let position = Position::new(epoch, after.index + 1);
     let append = Append { after, entries: vec![Entry { position, kind: EntryKind::Command, data: Bytes::new() }] };
-    store.log.write(&[Persist { ticket: Ticket(0), promise: Some(hard_state), append: Some(append) }])?;
+    store.log.write(&[Persist { ticket: Ticket(0), hard_state: Some(hard_state), append: Some(append) }])?;
     store.log.sync()?;
 
     // The summary counts every learner in the log as a member.
@@ -280,7 +280,7 @@ mod tests {
 
         // Simulate a crash before the commit index was written.
         let hard_state = HardState { committed: store.recovered.base.index, ..store.recovered.hard_state };
-        store.log.write(&[Persist { ticket: Ticket(0), promise: Some(hard_state), append: None }]).unwrap();
+        store.log.write(&[Persist { ticket: Ticket(0), hard_state: Some(hard_state), append: None }]).unwrap();
         store.recovered = store.log.metadata();
         let summary = summarize(&store).unwrap();
         assert!(summary.others.is_empty() && !summary.is_only_member(), "the removals are not committed yet");

@@ -44,7 +44,7 @@ async fn compact(mut cluster: Cluster) -> Cluster {
         let rest = (after.index + 1..=store.recovered.last).flat_map(|index| store.log.reader().read(index, index, 1).unwrap());
         let append = Some(Append { after, entries: rest.collect() });
         store.log.reset_to(after).unwrap();
-        store.log.write(&[Persist { ticket: Ticket(0), promise: None, append }]).unwrap();
+        store.log.write(&[Persist { ticket: Ticket(0), hard_state: None, append }]).unwrap();
         store.log.sync().unwrap();
     }
     cluster

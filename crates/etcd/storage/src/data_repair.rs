@@ -175,7 +175,7 @@ fn preserve_commit(log: &mut Log, applied: Position) -> Result<(), DiskError> {
         return Ok(());
     }
     let hard_state = HardState { committed: applied.index, ..log.hard_state() };
-    log.write(&[Persist { ticket: Ticket(0), promise: Some(hard_state), append: None }])?;
+    log.write(&[Persist { ticket: Ticket(0), hard_state: Some(hard_state), append: None }])?;
     log.sync()
 }
 

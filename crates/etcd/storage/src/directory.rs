@@ -115,7 +115,7 @@ impl BlankDir {
         populate(&disk)?;
         let mut log = Log::create(&disk, options, identity, Position::ZERO, HardState::default())?;
         let append = Append { after: Position::ZERO, entries };
-        log.write(&[Persist { ticket: Ticket(0), promise: Some(hard_state), append: Some(append) }])?;
+        log.write(&[Persist { ticket: Ticket(0), hard_state: Some(hard_state), append: Some(append) }])?;
         log.sync()?;
         marker(true).write(&disk)?;
         let log = wal_location.activate(&disk, log)?;

@@ -40,7 +40,7 @@ pub(crate) fn log_entries(store: &mut OpenedMemberDir, upto: u64) {
         .map(|index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::from_static(b"x") })
         .collect();
     let append = Some(Append { after, entries });
-    store.log.write(&[Persist { ticket: Ticket(1), promise: None, append }]).unwrap();
+    store.log.write(&[Persist { ticket: Ticket(1), hard_state: None, append }]).unwrap();
     store.log.sync().unwrap();
 }
 

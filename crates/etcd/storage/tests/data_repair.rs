@@ -28,7 +28,7 @@ fn applied_up_to(disk: &MemoryDisk, index: u64) -> OpenedMemberDir {
 fn member(is_compacted: bool) -> MemoryDisk {
     let disk = MemoryDisk::new();
     let mut store = applied_up_to(&disk, BASE + 1);
-    store.log.write(&[Persist { ticket: Ticket(1), promise: Some(VOTE), append: None }]).unwrap();
+    store.log.write(&[Persist { ticket: Ticket(1), hard_state: Some(VOTE), append: None }]).unwrap();
     store.log.sync().unwrap();
     if is_compacted {
         store.log.reset_to(Position::new(1, BASE)).unwrap();
@@ -189,7 +189,7 @@ fn wal_repair_drops_no_entry_that_a_corrupt_data_file_should_cover() {
         apply(&mut store.machine, Command::Put(PutRequest { key: "key".into(), value, ..PutRequest::default() })).unwrap();
     }
     assert!(flush(&mut store.machine));
-    store.log.write(&[Persist { ticket: Ticket(1), promise: Some(VOTE), append: None }]).unwrap();
+    store.log.write(&[Persist { ticket: Ticket(1), hard_state: Some(VOTE), append: None }]).unwrap();
     (1..=10).for_each(|batch| log_entries(&mut store, batch * 100));
     only_member(1).update(&disk.disk()).unwrap();
     store.log.close().unwrap();

@@ -37,7 +37,7 @@ fn write(log: &mut Log, indexes: std::ops::RangeInclusive<u64>) {
         let after = if index == 1 { Position::ZERO } else { Position::new(1, index - 1) };
         let append = Append { after, entries: vec![entry(index)] };
         let hard_state = Some(HardState { epoch: 1, ..HardState::default() });
-        log.write(&[Persist { ticket: Ticket(index), promise: hard_state, append: Some(append) }]).unwrap();
+        log.write(&[Persist { ticket: Ticket(index), hard_state, append: Some(append) }]).unwrap();
     }
 }
 

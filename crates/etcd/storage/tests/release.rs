@@ -24,7 +24,7 @@ pub(crate) fn flush(store: &mut OpenedMemberDir) {
     let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: "x".into() };
     let entries: Vec<Entry> = (after.index + 1..=store.machine.applied().index).map(entry).collect();
     let append = (!entries.is_empty()).then_some(Append { after, entries });
-    store.log.write(&[Persist { ticket: Ticket(1), promise: None, append }]).unwrap();
+    store.log.write(&[Persist { ticket: Ticket(1), hard_state: None, append }]).unwrap();
     store.log.sync().unwrap();
     let flush = store.machine.flush();
     store.machine.values().file().write(&flush).unwrap();
@@ -34,7 +34,7 @@ pub(crate) fn flush(store: &mut OpenedMemberDir) {
 /// Repeatedly overwrites a few keys. One put in fifty uses a unique key and survives compaction.
 pub(crate) fn fill(store: &mut OpenedMemberDir, rng: &mut Rng, puts: u64) {
     for number in 1..=puts {
-        let key = if rng.one_in(1, 50) { rng.draw() } else { rng.below(5) };
+        let key = if rng.one_in(1, 50) { rng.next_u64() } else { rng.below(5) };
         // All-zero values resemble filler blocks.
         let value = vec![rng.below(2) as u8; 1 + rng.below(20_000) as usize].into();
         apply(&mut store.machine, Command::Put(PutRequest { key: key.to_string().into(), value, ..PutRequest::default() }))

@@ -35,7 +35,7 @@ fn pages_that_the_scrub_ignores_are_never_read() {
     for page in 2..disk.open(FILE).unwrap().len().unwrap() / PAGE {
         let offset = page * PAGE + rng.below(PAGE);
         flip(&disk, offset);
-        match scrub(store.machine.values().file(), rng.draw()) {
+        match scrub(store.machine.values().file(), rng.next_u64()) {
             Ok(None) => ignored += 1,
             Err(ScrubError::Damaged(_)) => flip(&disk, offset),
             other => panic!("page {page}: {other:?}"),

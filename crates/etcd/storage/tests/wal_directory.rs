@@ -173,7 +173,7 @@ fn bootstrap(disk: &MemoryDisk, data: &'static str, log: Option<&'static str>) -
 fn write(store: &mut OpenedMemberDir, upto: u64) {
     for index in store.log.last().index + 1..=upto {
         let append = Append { after: store.log.last(), entries: vec![entry(index)] };
-        store.log.write(&[Persist { ticket: Ticket(index), promise: None, append: Some(append) }]).unwrap();
+        store.log.write(&[Persist { ticket: Ticket(index), hard_state: None, append: Some(append) }]).unwrap();
     }
     store.log.sync().unwrap();
 }

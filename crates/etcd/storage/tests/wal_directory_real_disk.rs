@@ -113,7 +113,7 @@ fn copy_without_wal_ends_at_applied_position() {
     let mut store = bootstrap(root.path(), true);
     let entry = |index| Entry { position: Position::new(1, index), kind: EntryKind::Command, data: Bytes::new() };
     let append = Append { after: Position::ZERO, entries: (1..=5).map(entry).collect() };
-    store.log.write(&[Persist { ticket: Ticket(1), promise: None, append: Some(append) }]).unwrap();
+    store.log.write(&[Persist { ticket: Ticket(1), hard_state: None, append: Some(append) }]).unwrap();
     store.log.sync().unwrap();
     for _ in 0..3 {
         apply(&mut store.machine, Command::Put(PutRequest { key: Bytes::from_static(b"key"), ..PutRequest::default() })).unwrap();

@@ -196,7 +196,7 @@ impl Directory {
 
         if let Some(change) = metadata.roster.proven_commit(log.hard_state().committed, |change| log.contains(change)) {
             let hard_state = HardState { committed: change.index, ..log.hard_state() };
-            log.write(&[Persist { ticket: Ticket::default(), promise: Some(hard_state), append: None }])?;
+            log.write(&[Persist { ticket: Ticket::default(), hard_state: Some(hard_state), append: None }])?;
         }
         log.sync()
     }

@@ -142,7 +142,7 @@ impl Link {
         if is_down {
             let text = format!("cannot connect to m{}: connection refused", self.peer.0);
             self.transport.recorder.warn(Event::PeerDown { peer: self.peer.to_string() }, &text);
-            self.transport.report(PeerEvent::Disconnected { peer: self.peer, how: LinkLoss::Refused });
+            self.transport.report(PeerEvent::Disconnected { peer: self.peer, cause: LinkLoss::Refused });
         }
         is_down
     }
@@ -233,7 +233,7 @@ impl Link {
 
     fn close(&self, reason: &str) {
         self.transport.shared.links.close(self.peer, reason);
-        self.transport.report(PeerEvent::Disconnected { peer: self.peer, how: LinkLoss::Lost });
+        self.transport.report(PeerEvent::Disconnected { peer: self.peer, cause: LinkLoss::Lost });
     }
 }
 

@@ -56,7 +56,7 @@ impl Disk {
     }
 
     pub fn write(&mut self, persist: Persist) {
-        if let Some(hard_state) = persist.promise {
+        if let Some(hard_state) = persist.hard_state {
             self.hard_state = hard_state;
         }
         if let Some(append) = persist.append {
@@ -76,7 +76,7 @@ impl Disk {
             }
         }
         Recovered {
-            promise: self.hard_state,
+            hard_state: self.hard_state,
             base: self.base,
             terms,
             last: self.base.index + self.log.len() as u64,
@@ -417,7 +417,7 @@ impl Cluster {
                     }
                     Output::SendSnapshot { to: peer, message } => member.snapshots.push((peer, message)),
                     Output::InstallSnapshot { snapshot, .. } => member.installs.push(snapshot),
-                    Output::Told { from, note } => member.side_messages.push((from, note)),
+                    Output::SideMessageReceived { from, note } => member.side_messages.push((from, note)),
                     Output::ChangeRole { epoch, role } => member.roles.push((epoch, role)),
                     Output::Explain(decision) => member.decisions.push(decision),
                     Output::Connect { .. } | Output::Disconnect { .. } => unreachable!("Raft does not manage links"),
@@ -529,7 +529,7 @@ impl Cluster {
         self.down.insert(id(number));
         let others: Vec<u64> = self.members.keys().map(|id| id.0).filter(|&it| it != number).collect();
         for other in others {
-            let input = Input::Disconnected { peer: id(number), link: LinkKind::Peer, how: LinkLoss::Refused };
+            let input = Input::Disconnected { peer: id(number), link: LinkKind::Peer, cause: LinkLoss::Refused };
             self.step(other, input);
         }
     }

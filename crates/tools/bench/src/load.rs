@@ -22,7 +22,7 @@ fn randomize(value: &Bytes, seed: Option<u64>) -> Bytes {
     let mut bytes = value.to_vec();
     for chunk in bytes[..value.len() / 2].chunks_mut(8) {
         let length = chunk.len();
-        chunk.copy_from_slice(&rng.draw().to_le_bytes()[..length]);
+        chunk.copy_from_slice(&rng.next_u64().to_le_bytes()[..length]);
     }
     bytes.into()
 }

@@ -130,8 +130,8 @@ impl<R: Rules> Consensus for CheckedCore<R> {
         self.inner.log_held_after()
     }
 
-    fn is_sure(&self) -> bool {
-        self.inner.is_sure()
+    fn is_role_confirmed(&self) -> bool {
+        self.inner.is_role_confirmed()
     }
 
     fn keeps_sessions_alive(&self) -> bool {

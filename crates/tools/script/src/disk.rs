@@ -123,7 +123,7 @@ impl DiskImage {
     }
 
     fn apply(&mut self, persist: &Persist) {
-        if let Some(hard_state) = persist.promise {
+        if let Some(hard_state) = persist.hard_state {
             self.hard_state = hard_state;
             self.repair_bound.take_if(|_| hard_state.current == hard_state.epoch);
         }
@@ -155,7 +155,7 @@ mod tests {
     }
 
     fn append(ticket: u64, after: Position, entries: Vec<Entry>) -> Persist {
-        Persist { ticket: Ticket(ticket), promise: None, append: Some(Append { after, entries }) }
+        Persist { ticket: Ticket(ticket), hard_state: None, append: Some(Append { after, entries }) }
     }
 
     #[test]

@@ -40,7 +40,7 @@ impl<P: Protocol> World<P> {
         if !(listening && reachable) {
             let loss = if reachable { LinkLoss::Refused } else { LinkLoss::Lost };
             self.emit(format!("{id} cannot connect to {peer}: {}", if reachable { "connection refused" } else { "unreachable" }));
-            inputs.push_back(Input::Disconnected { peer, link, how: loss });
+            inputs.push_back(Input::Disconnected { peer, link, cause: loss });
             return Ok(());
         }
         self.emit_with(|| format!("{id} connects to {peer}"));
@@ -70,7 +70,7 @@ impl<P: Protocol> World<P> {
             && self.network.can_reach(id, peer)
             && !self.network.is_blocked(id, peer)
         {
-            self.step(peer, Input::Disconnected { peer: id, link, how: LinkLoss::Lost })?;
+            self.step(peer, Input::Disconnected { peer: id, link, cause: LinkLoss::Lost })?;
         }
         Ok(())
     }
@@ -107,7 +107,7 @@ impl<P: Protocol> World<P> {
         self.emit(format!("connection between {one} and {other} is lost"));
         for (id, peer, opener) in [(one, other, opened_by_one), (other, one, !opened_by_one)] {
             if (accepted || opener) && self.member(id)?.accepts_input() {
-                self.step(id, Input::Disconnected { peer, link, how: LinkLoss::Lost })?;
+                self.step(id, Input::Disconnected { peer, link, cause: LinkLoss::Lost })?;
             }
         }
         Ok(())

@@ -94,7 +94,7 @@ impl consensus::StateMachine for StateMachine {
         Some(self.members.configuration())
     }
 
-    fn abandon(&mut self) {
+    fn on_step_down(&mut self) {
         self.prepared_reconfig = Position::ZERO;
     }
 }

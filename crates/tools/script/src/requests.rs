@@ -24,7 +24,7 @@ impl<P: Protocol> World<P> {
                     self.clients.relayed.extend(commands.iter().map(|data| ((leader, data.clone()), id)));
                 }
                 let requests = commands.into_iter().map(|data| (EntryKind::Command, data)).collect();
-                self.step(id, Input::Tell { to: leader, note: SideMessage::Request(requests) })
+                self.step(id, Input::SendSideMessage { to: leader, note: SideMessage::Request(requests) })
             }
             _ => self.propose_locally(id, commands, id),
         }

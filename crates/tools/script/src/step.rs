@@ -99,7 +99,7 @@ impl<P: Protocol> World<P> {
                 Output::Fetch(fetch) => self.fetch(id, fetch, inputs)?,
                 Output::SendSnapshot { to, message } => self.send_snapshot(id, to, message, inputs)?,
                 Output::InstallSnapshot { snapshot, entries } => self.install(id, snapshot, &entries, inputs)?,
-                Output::Told { from, note: side_message } => self.handle_forwarded(id, from, side_message)?,
+                Output::SideMessageReceived { from, note: side_message } => self.handle_forwarded(id, from, side_message)?,
                 Output::ChangeRole { epoch, role } => self.change_role(id, epoch, role)?,
                 Output::Explain(_) if self.transcript.is_muted => {}
                 Output::Explain(decision) => self.transcript.decision(self.now, id, P::event(&decision), decision.to_string()),
@@ -161,7 +161,7 @@ impl<P: Protocol> World<P> {
             self.reports.report(|checker| checker.synced(member_index(id), ticket));
             return Ok(Some(ticket));
         }
-        for hard_state in synced.iter().filter_map(|persist| persist.promise.as_ref()) {
+        for hard_state in synced.iter().filter_map(|persist| persist.hard_state.as_ref()) {
             self.checker.check_hard_state(id, hard_state)?;
         }
         Ok(ticket)
@@ -171,7 +171,7 @@ impl<P: Protocol> World<P> {
     fn describe_persist(&self, id: NodeId, persist: &Persist) -> Result<Option<String>, Box<dyn Error>> {
         let written = &self.member(id)?.disk.written;
         let mut parts = Vec::new();
-        if let Some(hard_state) = persist.promise {
+        if let Some(hard_state) = persist.hard_state {
             if hard_state.epoch != written.hard_state.epoch {
                 parts.push(format!("{} {}", P::EPOCH, hard_state.epoch));
             }

@@ -34,7 +34,7 @@ impl HostPlan {
     pub(crate) fn new(options: &SimOptions, rng: &mut Rng) -> HostPlan {
         let detectors = match rng.below(6) {
             0 => 0,
-            1 => rng.draw(),
+            1 => rng.next_u64(),
             _ => u64::MAX,
         };
         HostPlan {

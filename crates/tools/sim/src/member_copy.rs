@@ -193,7 +193,7 @@ pub(crate) fn on_copy<P: SystemUnderTest>(world: &mut World<P>, incarnation: u64
         CopyEvent::Start => start_copy(world),
         CopyEvent::LinkLost { member, original, incarnation } => {
             if world.is_running(member, incarnation) {
-                world.step(member, Input::Disconnected { peer: id(original), link: P::LINK, how: LinkLoss::Lost });
+                world.step(member, Input::Disconnected { peer: id(original), link: P::LINK, cause: LinkLoss::Lost });
             }
         }
         _ if world.copies.running.is_none() || world.copies.incarnation != incarnation => {}
@@ -271,7 +271,7 @@ fn on_copy_connects<P: SystemUnderTest>(world: &mut World<P>, member: usize) {
         return;
     }
     if !P::accepts_copy(world, member, original, world.copies.incarnation) {
-        let refused = Input::Disconnected { peer: id(member), link: P::LINK, how: LinkLoss::Lost };
+        let refused = Input::Disconnected { peer: id(member), link: P::LINK, cause: LinkLoss::Lost };
         return world.copies.schedule(&mut world.time, DELAY, CopyEvent::Receive(refused));
     }
     world.trace.record(world.time.now(), (member << 8 | original << 16 | 25) as u64, || {
@@ -314,7 +314,7 @@ pub(crate) fn unlink_copy<P: SystemUnderTest>(world: &mut World<P>, member: usiz
     world.copies.schedule(
         &mut world.time,
         DELAY,
-        CopyEvent::Receive(Input::Disconnected { peer: id(member), link: P::LINK, how: LinkLoss::Lost }),
+        CopyEvent::Receive(Input::Disconnected { peer: id(member), link: P::LINK, cause: LinkLoss::Lost }),
     );
-    world.step(member, Input::Disconnected { peer: id(original), link: P::LINK, how: LinkLoss::Lost });
+    world.step(member, Input::Disconnected { peer: id(original), link: P::LINK, cause: LinkLoss::Lost });
 }

@@ -91,14 +91,14 @@ impl Reachability {
         }
         let came = ensemble.count_voters(|id, is_me| is_me || leading.learners.contains_key(&id));
         let (of, waited) = (ensemble.voter_count(), now.since(leading.since));
-        Err(StepDownReason::NotEnoughCame { step: EpochPhase::Epoch, came, of, waited })
+        Err(StepDownReason::QuorumTimeout { step: EpochPhase::Epoch, came, of, waited })
     }
 
     pub(crate) fn on_step_down(&mut self, leading: &Leading, ensemble: &Ensemble, reason: &StepDownReason, now: Instant) {
         let stalled_voters = core::mem::take(&mut self.stalled_voters);
         let withdraws = match reason {
             _ if leading.phase != Some(EpochPhase::Epoch) => return,
-            StepDownReason::NotEnoughCame { .. } => true,
+            StepDownReason::QuorumTimeout { .. } => true,
             // The first time, a voter may just have preferred another candidate, or have timed out before this leader.
             StepDownReason::VoterLooksElsewhere { voter, .. } => self.was_unreached || stalled_voters.contains(voter),
             _ => return,

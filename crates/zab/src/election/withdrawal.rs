@@ -31,7 +31,7 @@ impl Election<'_> {
         let is_isolated = !self.ensemble.lists.is_local_quorum(|id| !self.polls.is_silent(id));
         // In a transfer, the previous leader has chosen a successor whose disk keeps up.
         let is_slow = !initial.is_for_successor() && self.yields_to_faster_disks();
-        let is_unfit = is_isolated || is_slow || self.ballot.reachability.is_unreachable();
+        let is_unfit = is_isolated || is_slow || self.election_state.reachability.is_unreachable();
         self.ensemble.is_voter() && self.log.is_trusted() && is_unfit
     }
 
@@ -44,7 +44,7 @@ impl Election<'_> {
 
         // The winner of the first election may have failed because this server has a newer history.
         let latency = self.log.disk.sync_latency();
-        if latency < SLOW_SYNC || !self.ballot.is_first_election {
+        if latency < SLOW_SYNC || !self.election_state.is_first_election {
             return false;
         }
 
@@ -57,7 +57,7 @@ impl Election<'_> {
 
     /// After a poll, withdraws if this server must and its vote can spread, or else ends a withdrawal.
     pub(crate) fn update_candidacy(&mut self) {
-        self.ballot.reachability.on_poll(self.ensemble, self.polls, self.now);
+        self.election_state.reachability.on_poll(self.ensemble, self.polls, self.now);
         let Some(election) = &self.looking.election else { return };
         if !self.must_withdraw(election.initial) || self.ensemble.lists.voters().all(|id| self.polls.latest(id).is_none()) {
             return self.resume_campaign();
@@ -69,8 +69,8 @@ impl Election<'_> {
             // A vote never gets worse within a round, so only a new round releases the peers that have adopted it.
             election.proposal = Vote::NONE;
             election.votes.clear();
-            self.ballot.round = self.ballot.round.saturating_add(1).min(ROUND_MAX);
-            self.out.explain(Decision::Looks { round: self.ballot.round, vote: Vote::NONE });
+            self.election_state.round = self.election_state.round.saturating_add(1).min(ROUND_MAX);
+            self.out.explain(Decision::ElectionStarted { round: self.election_state.round, vote: Vote::NONE });
             self.broadcast_vote();
         }
     }

@@ -513,7 +513,7 @@ impl Ensemble {
     pub(crate) fn update_role_after_reconfig(&mut self, following: &Following) -> Result<(), LeaveReason> {
         let successor = self.memberships.as_mut().and_then(|memberships| memberships.received.successor.take());
         if let Some(to) = successor.filter(|&next| next != following.elected) {
-            return Err(LeaveReason::HandsOver { to });
+            return Err(LeaveReason::LeadershipTransfer { to });
         }
 
         if self.joins_as_participant() != self.is_participant {

@@ -44,7 +44,7 @@ impl Durable {
             }
         };
         let trusted = !self.untrusted;
-        Recovered { promise: self.hard_state, snapshot: self.snapshot.0, last: self.last(), tail, before, trusted }
+        Recovered { hard_state: self.hard_state, snapshot: self.snapshot.0, last: self.last(), tail, before, trusted }
     }
 
     pub fn write(&mut self, persist: &Persist) {
@@ -52,7 +52,7 @@ impl Durable {
         if let Some(append) = &persist.append {
             self.append(append, append.entries.len());
         }
-        if let Some(hard_state) = persist.promise {
+        if let Some(hard_state) = persist.hard_state {
             assert!(hard_state.epoch >= self.hard_state.epoch, "acceptedEpoch decreased");
             assert!(hard_state.current >= self.hard_state.current, "currentEpoch decreased");
             self.hard_state = hard_state;

@@ -135,7 +135,7 @@ impl Simulation {
         let durable = self.disks.entry(node).or_default().clone();
         let mut config = Config::new(node, self.configuration.clone());
         (self.setup)(&mut config);
-        let seed = self.rng.draw();
+        let seed = self.rng.next_u64();
         let mut zab = Zab::new(config, durable.recovered(self.tail), seed, self.now).with_read_only_after(self.read_only_after);
         if self.has_detector {
             zab.enable_failure_detector();
@@ -225,8 +225,8 @@ impl Simulation {
                 if self.is_reachable(node, to) {
                     self.elections.entry((node, to)).or_default().push_back(message);
                 } else {
-                    let how = if self.nodes.contains_key(&to) { LinkLoss::Lost } else { LinkLoss::Refused };
-                    let input = Input::Disconnected { peer: to, link: LinkKind::Election, how };
+                    let cause = if self.nodes.contains_key(&to) { LinkLoss::Lost } else { LinkLoss::Refused };
+                    let input = Input::Disconnected { peer: to, link: LinkKind::Election, cause };
                     self.node(node).pending_inputs.push_back(input);
                 }
             }
@@ -267,17 +267,17 @@ impl Simulation {
             }
             Output::Connect { peer, link } => {
                 assert_eq!(link, LinkKind::Quorum);
-                if let Some(&how) = self.blocked_ports.get(&peer) {
-                    if how == LinkLoss::Refused {
-                        self.node(node).pending_inputs.push_back(Input::Disconnected { peer, link, how });
+                if let Some(&cause) = self.blocked_ports.get(&peer) {
+                    if cause == LinkLoss::Refused {
+                        self.node(node).pending_inputs.push_back(Input::Disconnected { peer, link, cause });
                     }
                 } else if self.is_reachable(node, peer) {
                     self.drop_conn(node, peer);
                     self.conns.insert((node, peer), Conn::default());
                     self.node(node).pending_inputs.push_back(Input::Connected { peer, link, incarnation: 0 });
                 } else {
-                    let how = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
-                    self.node(node).pending_inputs.push_back(Input::Disconnected { peer, link, how });
+                    let cause = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
+                    self.node(node).pending_inputs.push_back(Input::Disconnected { peer, link, cause });
                 }
             }
             Output::Disconnect { peer, .. } => {
@@ -292,11 +292,11 @@ impl Simulation {
                 self.node(node).install = Some((last, state));
             }
             Output::ReadReady { id } => self.node(node).ready.push(id),
-            Output::Told { from, note } => self.node(node).side_messages.push((from, note)),
+            Output::SideMessageReceived { from, note } => self.node(node).side_messages.push((from, note)),
             Output::Drop { what: consensus::Dropped::Snapshot, .. } => self.node(node).received_snapshot = None,
             Output::Drop { .. } => self.node(node).dropped += 1,
             Output::Explain(decision) => {
-                if let Decision::IsBroughtUpToDate { sync, .. } = &decision {
+                if let Decision::SyncStarted { sync, .. } = &decision {
                     let name = match sync {
                         zab::SyncMode::Diff { .. } => "diff",
                         zab::SyncMode::Truncate { .. } => "trunc",

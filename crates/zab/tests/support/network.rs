@@ -23,8 +23,8 @@ impl Simulation {
         for item in items {
             self.deliver_item(peer, survivor, item);
         }
-        let how = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
-        self.step(survivor, Input::Disconnected { peer, link: LinkKind::Quorum, how });
+        let cause = if self.nodes.contains_key(&peer) { LinkLoss::Lost } else { LinkLoss::Refused };
+        self.step(survivor, Input::Disconnected { peer, link: LinkKind::Quorum, cause });
     }
 
     /// The key of the connection between `from` and `to`.
@@ -45,7 +45,7 @@ impl Simulation {
             for (side, connected) in [(leader, conn.accepted), (learner, true)] {
                 let peer = if side == leader { learner } else { leader };
                 if connected && let Some(node) = self.nodes.get_mut(&side) {
-                    node.pending_inputs.push_back(Input::Disconnected { peer, link: LinkKind::Quorum, how: LinkLoss::Lost });
+                    node.pending_inputs.push_back(Input::Disconnected { peer, link: LinkKind::Quorum, cause: LinkLoss::Lost });
                 }
             }
         }

@@ -77,7 +77,7 @@ fn random_step(sim: &mut Simulation) {
         }
         71..=72 => {
             let node = random_member(sim);
-            let id = ReadId(sim.rng.draw());
+            let id = ReadId(sim.rng.next_u64());
             sim.step(node, Input::Read { id });
         }
         73..=82 => sim.next_deadline(),

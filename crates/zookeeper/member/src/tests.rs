@@ -200,7 +200,7 @@ impl Harness {
                 && !self.has_legacy_leader
             {
                 self.connections.on_session(SessionMessage::Revalidated { session, valid: true });
-            } else if let Some(note) = self.tree.hear(self.now, ME, note) {
+            } else if let Some(note) = self.tree.on_session_message(self.now, ME, note) {
                 self.move_records.extend(self.tree.take_session_request());
                 self.connections.on_session(note);
             }

@@ -115,7 +115,7 @@ pub(crate) fn member(
         earlier: if config.reconfig.is_none() { memberships.previous() } else { Vec::new() },
         reconfiguration: reconfiguration(config, &recovered.reconfigs),
         connect_attempts: CONNECT_ATTEMPTS,
-        goes_on: recovered.can_resume_epoch,
+        standalone: recovered.can_resume_epoch,
         inflight_bytes_max: peer_budget(config, INFLIGHT_PERCENT, defaults.inflight_bytes_max),
         uncommitted_bytes_max: config.memory_limit.share(16, defaults.uncommitted_bytes_max),
         ..defaults
@@ -123,7 +123,7 @@ pub(crate) fn member(
 
     let repair_bound = recovered.repair_bound;
     let recovered = zab::Recovered {
-        promise: recovered.hard_state,
+        hard_state: recovered.hard_state,
         snapshot: recovered.snapshot,
         last: recovered.last,
         tail: recovered.tail,
@@ -152,7 +152,7 @@ pub(crate) fn member(
     (observer_config.masters, observer_config.reconnect_delay) =
         (config.observer_master_port.is_some(), config.observer_reconnect_delay);
     let protocol = match repair_bound {
-        Some(bound) => Protocol::repairing(zab_config, recovered.promise, bound, random_u64(), clock.now()),
+        Some(bound) => Protocol::repairing(zab_config, recovered.hard_state, bound, random_u64(), clock.now()),
         None => Protocol::new(zab_config, recovered, random_u64(), clock.now()),
     };
     let protocol = protocol

@@ -183,7 +183,7 @@ impl Log {
     /// aside the later entries ([`Log::take_set_aside`]) and durably truncates the log.
     pub fn write(&mut self, batch: &[Persist]) -> Result<(), DiskError> {
         self.unless_failed(|log| {
-            for Persist { promise: hard_state, append, .. } in batch {
+            for Persist { hard_state, append, .. } in batch {
                 if let Some(append) = append {
                     log.append(append)?;
                 }

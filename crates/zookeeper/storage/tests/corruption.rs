@@ -194,7 +194,7 @@ fn last_file_without_header_is_corrupt() {
         let corrupted = disk.copy();
         corrupted.corrupt(&last, |bytes| {
             bytes[kept..].fill(0);
-            bytes[..SECTOR].fill_with(|| rng.draw() as u8);
+            bytes[..SECTOR].fill_with(|| rng.next_u64() as u8);
         });
         let error = open(&corrupted.disk(), SMALL).map(|_| ()).unwrap_err();
         assert!(matches!(error, OpenError::Log(LogError::Corrupt { .. })), "{error}");

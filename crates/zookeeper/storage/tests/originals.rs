@@ -42,7 +42,7 @@ impl Writer {
         }
         self.ticket += 1;
         let append = Some(Append { after, entries });
-        self.store.log.write(&[Persist { ticket: Ticket(self.ticket), promise: Some(hard_state), append }]).unwrap();
+        self.store.log.write(&[Persist { ticket: Ticket(self.ticket), hard_state: Some(hard_state), append }]).unwrap();
         self.store.log.sync().unwrap();
     }
 

@@ -19,7 +19,7 @@ impl StateMachine for Tree {
     type Event = Event;
     type Cursor = SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, wall: WallTime) {
+    fn set_time(&mut self, now: Instant, wall: WallTime) {
         (self.now, self.wall) = (now, millis(wall));
     }
 
@@ -29,7 +29,7 @@ impl StateMachine for Tree {
         self.prepare_txn(next, from, request)
     }
 
-    fn abandon(&mut self) {
+    fn on_step_down(&mut self) {
         self.pending = PendingChanges::new(self.settings.hash_seed);
         self.leader_state = None;
         (self.ensemble, self.prepared_reconfig) = (None, Position::ZERO);
@@ -83,7 +83,7 @@ impl StateMachine for Tree {
         });
     }
 
-    fn hear(&mut self, now: Instant, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
+    fn on_session_message(&mut self, now: Instant, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
         self.now = now;
         let tracker = &mut self.leader_state.as_mut()?.tracker;
         match note {

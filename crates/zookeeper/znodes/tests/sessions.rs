@@ -152,7 +152,7 @@ fn idle_session_expires_at_first_tick_after_timeout() {
 fn new_leader_restarts_session_timeouts() {
     let mut leader = leader();
     leader.advance_clock(9_999);
-    leader.tree.abandon();
+    leader.tree.on_step_down();
     assert_eq!(leader.tree.deadline(), Instant::NEVER);
     assert_eq!(leader.on_session_note(ME, SessionMessage::Revalidate { session: SESSION, timeout: 10_000 }), None);
     leader.tree.lead(leader.now);
@@ -171,7 +171,7 @@ fn losing_leadership_discards_pending_changes() {
     let mut leader = leader();
     let request = leader.request(SESSION, &[], create("/a", ""));
     let lost = leader.prepare(ME, request);
-    leader.tree.abandon();
+    leader.tree.on_step_down();
     leader.tree.lead(leader.now);
     leader.next = lost.header.position;
     assert!(leader.execute(create("/a", "")).is_ok());

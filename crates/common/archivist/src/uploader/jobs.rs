@@ -81,7 +81,7 @@ impl Jobs {
 
         if self.has_claim(manifest) && now_ms >= self.base_retry.due_ms {
             self.running = Some((Running::Base, now_ms));
-            return Some(Job::Base { id: BaseName::new_id(manifest.generation, rng.draw()) });
+            return Some(Job::Base { id: BaseName::new_id(manifest.generation, rng.next_u64()) });
         }
 
         let point = manifest.head()?.end.point;

@@ -35,7 +35,7 @@ impl World {
         if matches!(request, Request::LogEmptyWrite) {
             let cluster = &mut self.clusters[self.nodes[node].cluster];
             if self.config.product == Product::ZooKeeper && cluster.has_quorum {
-                cluster.write(self.rng.draw(), self.now_ms);
+                cluster.write(self.rng.next_u64(), self.now_ms);
             }
             return self.schedule(node, 0, Step::Respond(Response::Written));
         }

@@ -14,7 +14,7 @@ const CONVERGENCE_TIMEOUT_MS: u64 = 10 * MINUTE;
 impl World {
     pub fn start(&mut self, node: usize) {
         if self.processes[node].is_none() {
-            self.processes[node] = Some(self.nodes[node].start(&self.config, self.rng.draw(), self.now_ms));
+            self.processes[node] = Some(self.nodes[node].start(&self.config, self.rng.next_u64(), self.now_ms));
         }
     }
 
@@ -28,7 +28,7 @@ impl World {
 
     pub fn reboot(&mut self, node: usize) {
         self.crash(node);
-        self.nodes[node].directory = self.rng.draw();
+        self.nodes[node].directory = self.rng.next_u64();
     }
 
     pub fn stop(&mut self, node: usize) {
@@ -68,14 +68,14 @@ impl World {
 
     pub fn restore_online(&mut self) {
         self.oracle.is_settled = false;
-        self.clusters[0].restore(self.rng.draw(), self.now_ms);
+        self.clusters[0].restore(self.rng.next_u64(), self.now_ms);
     }
 
     /// Adds a stopped cluster of one member, from the files of `source` unless it is empty. Returns its node.
     pub fn add_cluster(&mut self, role: Role, source: usize) -> usize {
         let Node { applied, compacted, retention_ms, .. } = self.nodes[source];
-        let mut node = Node { cluster: self.clusters.len(), directory: self.rng.draw(), retention_ms, ..Node::default() };
-        let mut cluster = Cluster::new(role, self.config.product, self.rng.draw(), self.now_ms);
+        let mut node = Node { cluster: self.clusters.len(), directory: self.rng.next_u64(), retention_ms, ..Node::default() };
+        let mut cluster = Cluster::new(role, self.config.product, self.rng.next_u64(), self.now_ms);
         if role != Role::EmptyAtSameAddresses {
             node = Node { applied, compacted, memory: self.nodes[source].memory.clone(), ..node };
             cluster.log.clone_from(&self.clusters[0].log);
@@ -122,7 +122,7 @@ impl World {
         let listing = self.store.listing();
         if self.store.manifest.as_ref().is_none_or(|manifest| manifest.is_older_than(&listing)) {
             let contained = self.store.contained_manifest(None).map(Manifest::without_lease);
-            self.store.manifest = Some(contained.unwrap_or_else(|| Manifest::rebuild(&listing, self.rng.draw())).into());
+            self.store.manifest = Some(contained.unwrap_or_else(|| Manifest::rebuild(&listing, self.rng.next_u64())).into());
         }
         let heir = self.process(node).uploader.process();
         self.edit_manifest().offer_to(heir);

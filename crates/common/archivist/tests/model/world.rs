@@ -73,8 +73,8 @@ impl World {
     /// No uploader runs yet.
     pub fn new(config: Config, seed: u64) -> World {
         let mut rng = Rng::new(seed);
-        let production = Cluster::new(Role::Production, config.product, rng.draw(), START);
-        let node = |_| Node { directory: rng.draw(), retention_ms: config.retention_ms, ..Node::default() };
+        let production = Cluster::new(Role::Production, config.product, rng.next_u64(), START);
+        let node = |_| Node { directory: rng.next_u64(), retention_ms: config.retention_ms, ..Node::default() };
         World {
             config,
             nodes: (0..config.members).map(node).collect(),
@@ -132,7 +132,7 @@ impl World {
             self.store.now_ms = self.now_ms;
             for cluster in self.clusters.iter_mut().filter(|cluster| cluster.has_quorum) {
                 if cluster.write_pause_ms.is_some_and(|pause_ms| self.rng.one_in(TICK, pause_ms)) {
-                    cluster.write(self.rng.draw(), self.now_ms);
+                    cluster.write(self.rng.next_u64(), self.now_ms);
                 }
             }
 

@@ -76,7 +76,7 @@ pub fn begin(world: &mut World) {
     world.heal();
     if world.rng.one_in(1, 4) {
         world.run(SECOND);
-        world.clusters[0].write(world.rng.draw(), world.now_ms);
+        world.clusters[0].write(world.rng.next_u64(), world.now_ms);
         inject_faults(world, 3);
     }
     world.converge();

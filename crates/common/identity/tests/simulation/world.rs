@@ -149,7 +149,7 @@ impl World {
             Product::Etcd => History { cluster: Some(self.rng.below(2)), ..History::default() },
             // An adopted release has the lineage zero.
             Product::ZooKeeper => {
-                History { lineage: has_pods.then(|| Lineage::new(self.rng.below(2) * self.rng.draw())), ..History::default() }
+                History { lineage: has_pods.then(|| Lineage::new(self.rng.below(2) * self.rng.next_u64())), ..History::default() }
             }
         };
 
@@ -158,7 +158,7 @@ impl World {
                 if is_mixed { [Release::Original, Release::Earlier, Release::Current][self.pick(3)] } else { Release::Current };
             let pod = PodName::parse(&format!("pod-{}.members.site-{site}.svc.cluster.local", node % SIZE)).filter(|_| has_pods);
             let volume = self.empty_volume(node, history.clone());
-            let process = (site != COPY).then(|| self.rng.draw());
+            let process = (site != COPY).then(|| self.rng.next_u64());
             self.nodes.push(Node {
                 release,
                 pod,
@@ -173,7 +173,7 @@ impl World {
     }
 
     fn empty_volume(&mut self, node: usize, History { cluster, lineage, .. }: History) -> Volume {
-        let dir_id = DirId::new(self.rng.draw());
+        let dir_id = DirId::new(self.rng.next_u64());
         let dir_ids =
             dir_id.filter(|_| self.product == Product::Etcd).map(|dir_id| DirIds::of(id(node), dir_id)).unwrap_or_default();
         Volume {
@@ -274,13 +274,13 @@ impl World {
             self.nodes[node].volume = volume;
             self.stop(node);
         }
-        self.nodes[node].process.get_or_insert(self.rng.draw());
+        self.nodes[node].process.get_or_insert(self.rng.next_u64());
         self.dns[node] = Some(self.nodes[node].address);
     }
 
     fn restart(&mut self, node: usize) {
         self.stop(node);
-        self.nodes[node].process = Some(self.rng.draw());
+        self.nodes[node].process = Some(self.rng.next_u64());
     }
 
     fn all_of_site(&self, node: usize, holds: impl Fn(&Node) -> bool) -> bool {

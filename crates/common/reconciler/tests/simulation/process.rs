@@ -22,7 +22,7 @@ enum Round {
 
 impl World {
     pub fn run_process(&mut self, ordinal: u8) {
-        let ticket = self.rng.draw() | 1 << 63;
+        let ticket = self.rng.next_u64() | 1 << 63;
         let slot = &mut self.slots[usize::from(ordinal)];
         let Some(process) = &mut slot.process else {
             let volume = slot.data.as_ref().map_or(Volume::Empty { ticket }, |data| Volume::Data(data.lineage));
@@ -101,7 +101,7 @@ impl World {
     }
 
     fn start(&mut self, ordinal: u8, start: Start) {
-        let (index, serial, is_etcd) = (usize::from(ordinal), self.rng.draw(), self.joining == Joining::AsLearner);
+        let (index, serial, is_etcd) = (usize::from(ordinal), self.rng.next_u64(), self.joining == Joining::AsLearner);
         match start {
             Start::Resume => {}
             Start::Bootstrap(lineage) => {

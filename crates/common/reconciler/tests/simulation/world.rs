@@ -375,7 +375,7 @@ impl World {
         self.events.push(if parent.parent.is_some() { "second recovery" } else { "recover" });
         self.trace.push(format!("pod {ordinal}: recovered"));
         let slot = &mut self.slots[usize::from(ordinal)];
-        let (id, serial) = (slot.data.as_ref().unwrap().id, self.rng.draw());
+        let (id, serial) = (slot.data.as_ref().unwrap().id, self.rng.next_u64());
         (slot.process, slot.marks) = (None, Marks::default());
         self.found(ordinal, serial, id, parent.recovered_as(serial));
     }

@@ -99,7 +99,7 @@ mod tests {
 
     fn into_writes(command: Command) -> Result<Vec<Persist>, Command> {
         match command {
-            Command::Write(ticket) => Ok(vec![Persist { ticket: Ticket(ticket), promise: None, append: None }]),
+            Command::Write(ticket) => Ok(vec![Persist { ticket: Ticket(ticket), hard_state: None, append: None }]),
             Command::Other => Err(Command::Other),
         }
     }

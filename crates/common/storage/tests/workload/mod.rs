@@ -40,7 +40,7 @@ impl State {
     }
 
     pub(crate) fn apply(&mut self, persist: &Persist) {
-        if let Some(hard_state) = persist.promise {
+        if let Some(hard_state) = persist.hard_state {
             self.hard_state = hard_state;
         }
         if let Some(Append { after, entries }) = &persist.append {
@@ -126,7 +126,7 @@ impl Writer {
             let entries = (after + 1..=after + count).map(|index| self.entry(index)).collect();
             append = Some(Append { after: state.at(after), entries });
         }
-        Persist { ticket: Ticket(self.ticket), promise: hard_state, append }
+        Persist { ticket: Ticket(self.ticket), hard_state, append }
     }
 
     /// Generates an entry with unique data.

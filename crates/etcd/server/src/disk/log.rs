@@ -210,8 +210,8 @@ mod tests {
         let position = |index| if index == 0 { Position::ZERO } else { Position::new(1, index) };
         let entry = Entry { position: position(index), kind: EntryKind::Command, data: Bytes::from(vec![7; 600]) };
         let append = Some(Append { after: position(index - 1), entries: vec![entry] });
-        let promise = Some(HardState { epoch: 1, committed: index, ..HardState::default() });
-        LogCommand::Persist(vec![Persist { ticket: Ticket(index), promise, append }])
+        let hard_state = Some(HardState { epoch: 1, committed: index, ..HardState::default() });
+        LogCommand::Persist(vec![Persist { ticket: Ticket(index), hard_state, append }])
     }
 
     #[test]

@@ -188,7 +188,7 @@ impl ProtocolLoop {
         if matches!(decision, Decision::ContradictsCommitted { .. }) {
             self.divergence = Some(decision.to_string());
         }
-        if let Decision::Stood { why: CampaignReason::Silence { leader, .. }, .. } = *decision {
+        if let Decision::Campaigned { why: CampaignReason::Silence { leader, .. }, .. } = *decision {
             self.contacts.on_leader_silent(self.protocol.now(), leader);
         }
     }
@@ -298,17 +298,17 @@ impl ProtocolIo for ProtocolLoop {
                 self.send_to_replica(MessageFromProtocol::Connected { peer, kind });
                 self.protocol.handle(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
-            PeerEvent::Disconnected { peer, how } => {
+            PeerEvent::Disconnected { peer, cause } => {
                 // Polls would become failing POSTs, and the peer may return as another implementation.
                 self.protocol.consensus_mut().set_accepts_bound_reads(peer, false);
 
-                info!("peer-id" = %peer, ?how, "peer became inactive");
+                info!("peer-id" = %peer, ?cause, "peer became inactive");
                 self.outputs.metrics.peer_disconnected(me, peer);
-                if how == LinkLoss::Refused {
+                if cause == LinkLoss::Refused {
                     let event = Event::PeerDown { peer: peer.to_string() };
                     self.outputs.journal.record_throttled(event, &format!("cannot connect to peer {peer}: connection refused"));
                 }
-                self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, how });
+                self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, cause });
             }
             PeerEvent::HighLatency { peer, round_trip } => {
                 let (round_trip_ms, timeout) = (millis(round_trip), millis(self.outputs.transport.shared.election_timeout));

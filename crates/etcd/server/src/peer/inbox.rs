@@ -27,7 +27,7 @@ pub(crate) enum PeerEvent {
     },
     Disconnected {
         peer: NodeId,
-        how: LinkLoss,
+        cause: LinkLoss,
     },
     SnapshotSent {
         to: NodeId,

@@ -287,11 +287,11 @@ impl Link {
     }
 
     /// Reports the link as down. `Refused` is reported even if the link was already reported as lost.
-    fn report_down(&self, state: &mut State, how: LinkLoss) {
-        if state.link.is_up() || how == LinkLoss::Refused {
-            self.inbox.send(PeerEvent::Disconnected { peer: self.peer, how });
+    fn report_down(&self, state: &mut State, cause: LinkLoss) {
+        if state.link.is_up() || cause == LinkLoss::Refused {
+            self.inbox.send(PeerEvent::Disconnected { peer: self.peer, cause });
         }
-        state.link.disconnect(how);
+        state.link.disconnect(cause);
         state.incumbent.on_closed();
         state.open_streams = 0;
         self.went_down.notify_waiters();
@@ -386,8 +386,8 @@ mod tests {
 
     async fn disconnected(events: &mut UnboundedReceiver<PeerEvent>) -> LinkLoss {
         loop {
-            if let Some(PeerEvent::Disconnected { how, .. }) = events.recv().await {
-                return how;
+            if let Some(PeerEvent::Disconnected { cause, .. }) = events.recv().await {
+                return cause;
             }
         }
     }
@@ -417,7 +417,7 @@ mod tests {
         link.open(1, RaftExtensions::default()).end(StreamEnd::Closed);
         let redialed = link.open(1, RaftExtensions::default());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
-        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
+        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
         assert!(!redialed.is_stale());
     }
@@ -466,7 +466,7 @@ mod tests {
         assert!(futures_util::FutureExt::now_or_never(loss).is_some(), "readers of the old streams must wake up");
         assert!(old.is_stale() && !new.is_stale());
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 1, .. })));
-        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
+        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })));
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { incarnation: 2, .. })));
         drop(old);
         assert!(events.try_recv().is_err(), "closing a stale stream must emit no event");
@@ -497,7 +497,7 @@ mod tests {
         let message = raft::Message { term: 1, body: raft::Body::Appended { upto: 7 } };
         assert!(stream.is_stale() && !stream.deliver(Envelope { from: PEER, to: NodeId(1), message }).await);
         assert!(matches!(events.try_recv(), Ok(PeerEvent::Connected { .. })));
-        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { how: LinkLoss::Lost, .. })));
+        assert!(matches!(events.try_recv(), Ok(PeerEvent::Disconnected { cause: LinkLoss::Lost, .. })));
         link.disconnect();
         assert!(events.try_recv().is_err());
     }

@@ -100,7 +100,7 @@ pub(crate) fn member(
     let is_witness = machine.applied().index < log.base.index;
 
     let recovered = raft::Recovered {
-        promise: log.hard_state,
+        hard_state: log.hard_state,
         base: log.base,
         terms: log.terms.clone(),
         last: log.last,

@@ -20,7 +20,7 @@ impl<R: Rules> Checker<R> {
         let op = match input {
             _ if abandoned.is_empty() => None,
             Input::Propose { commands } => commands.iter().find_map(|data| abandoned_op(EntryKind::Command, data)),
-            Input::Tell { note: SideMessage::Request(writes), .. } => {
+            Input::SendSideMessage { note: SideMessage::Request(writes), .. } => {
                 writes.iter().find_map(|(kind, data)| abandoned_op(*kind, data))
             }
             _ => None,

@@ -13,10 +13,10 @@ impl<R: Rules> Checker<R> {
             self.members[member].states.truncation = Some(persist.ticket);
         }
         let upto = persist.append.as_ref().map_or(0, |append| self.on_append(member, append));
-        if let Some(hard_state) = persist.promise {
+        if let Some(hard_state) = persist.hard_state {
             self.on_hard_state(member, hard_state);
         }
-        self.members[member].pending.push_back(PendingPersist { ticket: persist.ticket, hard_state: persist.promise, upto });
+        self.members[member].pending.push_back(PendingPersist { ticket: persist.ticket, hard_state: persist.hard_state, upto });
     }
 
     /// Checks an append. Returns the new length of the log.

@@ -17,7 +17,7 @@ impl Checker<RaftRules> {
         outputs: &[Output<Message, Decision>],
         raft: &raft::Raft,
     ) {
-        let was_paused = |output: &Output<Message, Decision>| matches!(output, Output::Explain(Decision::WasAway { .. }));
+        let was_paused = |output: &Output<Message, Decision>| matches!(output, Output::Explain(Decision::Paused { .. }));
         self.record_step(member, now, outputs.iter().any(was_paused));
         if let InputSummary::SnapshotArrived(position) = input_record {
             self.check_snapshot_accepted(member, position, outputs, raft);
@@ -42,7 +42,7 @@ impl Checker<RaftRules> {
                     self.on_persist(member, persist);
                     self.check_appended_changes(member, persist);
                 }
-                Output::Explain(Decision::Stood { .. }) => self.check_changes_applied(member),
+                Output::Explain(Decision::Campaigned { .. }) => self.check_changes_applied(member),
                 // If a peer reports no restarts, reordered rejections look like a loss. Forgetting a match only delays commits.
                 Output::Explain(Decision::FollowerLostEntries { follower, .. }) => {
                     let record = &mut self.members[member].protocol;
@@ -64,12 +64,12 @@ impl Checker<RaftRules> {
                     self.on_send(member, *to, message);
                     self.check_log_retained(member, message, raft);
                 }
-                Output::Explain(Decision::Voted { candidate, ballot: VoteKind::Pre, term }) => {
+                Output::Explain(Decision::Voted { candidate, kind: VoteKind::Pre, term }) => {
                     self.check_pre_vote(member, *term, *candidate, &outputs[at + 1..])
                 }
                 Output::Explain(
-                    Decision::KeptWaiting { leader, .. }
-                    | Decision::RefusedVote { because: VoteRejection::Lease { leader, .. }, .. },
+                    Decision::PreVoteDeferred { leader, .. }
+                    | Decision::RejectedVote { because: VoteRejection::Lease { leader, .. }, .. },
                 ) => self.check_vote_rejection(member, *leader),
                 _ => {}
             }

@@ -29,7 +29,8 @@ pub(super) fn track(outputs: &[Output<Message, Decision>], zab: &Zab, states: &m
 /// The step of discovery or synchronization that `output` begins.
 fn sync_step(output: &Output<Message, Decision>, is_leader: bool, states: StateSet) -> Option<RareState> {
     Some(match output {
-        Output::Persist(Persist { promise: Some(HardState { epoch, current, .. }), .. }) => match (is_leader, current < epoch) {
+        Output::Persist(Persist { hard_state: Some(HardState { epoch, current, .. }), .. }) => match (is_leader, current < epoch)
+        {
             (true, true) => RareState::LeaderDiscovery,
             (true, false) => RareState::LeaderSync,
             (false, true) => RareState::LeaderInfo,
@@ -41,7 +42,7 @@ fn sync_step(output: &Output<Message, Decision>, is_leader: bool, states: StateS
             Packet::Ack { .. } if states.contains(RareState::NewLeaderReceived) => RareState::NewLeaderAcked,
             _ => return None,
         },
-        Output::Explain(Decision::IsBroughtUpToDate { sync, .. }) => match sync {
+        Output::Explain(Decision::SyncStarted { sync, .. }) => match sync {
             SyncMode::Diff { .. } => RareState::Diff,
             SyncMode::Truncate { .. } => RareState::Trunc,
             _ => RareState::Snap,

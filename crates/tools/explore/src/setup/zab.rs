@@ -37,7 +37,7 @@ impl Explored for Zab {
             setup.commands.extend(rng.one_in(1, 2).then(|| ["propose 1 x".into(), "stabilize".into()]).into_iter().flatten());
         }
 
-        let mut rng = Rng::new(rng.clone().draw());
+        let mut rng = Rng::new(rng.clone().next_u64());
         if !setup.changes_members && observers == 0 && !setup.commands[0].contains("originals") && rng.one_in(2, 3) {
             add_removal(&mut setup, count, &mut rng);
         } else if setup.maybe_set(&mut rng, 2, "records=on") {

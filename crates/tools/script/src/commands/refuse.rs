@@ -25,7 +25,7 @@ pub(super) fn notify_refused<P: Protocol>(world: &mut World<P>, peer: NodeId, id
         // A driver delivers nothing from a connection after its end.
         world.break_link(id, peer)?;
     } else if let Some(link) = world.forget_link(id, peer) {
-        world.step(id, Input::Disconnected { peer, link, how: LinkLoss::Refused })?;
+        world.step(id, Input::Disconnected { peer, link, cause: LinkLoss::Refused })?;
     }
-    world.step(id, Input::Disconnected { peer, link: P::LINK, how: LinkLoss::Refused })
+    world.step(id, Input::Disconnected { peer, link: P::LINK, cause: LinkLoss::Refused })
 }

@@ -61,7 +61,7 @@ impl Protocol for Raft {
             }
         }
         let recovered = Recovered {
-            promise: log.hard_state,
+            hard_state: log.hard_state,
             base: log.base,
             terms,
             last: log.last().index,

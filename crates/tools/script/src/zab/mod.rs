@@ -97,7 +97,7 @@ impl Protocol for Zab {
     fn start(settings: &Settings, state: RecoveredState<'_, StoredFiles>) -> zab::Zab {
         let log = state.disk;
         let recovered = Recovered {
-            promise: log.hard_state,
+            hard_state: log.hard_state,
             snapshot: state.applied,
             last: log.last(),
             tail: if settings.loads_tail { log.entries.clone() } else { Vec::new() },

@@ -165,7 +165,7 @@ impl File {
         let end = self.durable.len();
         match rng.below(4) {
             0 => self.durable[at] ^= 1 << rng.below(8),
-            1 => self.durable[at..end.min(at + 40)].iter_mut().for_each(|byte| *byte = rng.draw() as u8),
+            1 => self.durable[at..end.min(at + 40)].iter_mut().for_each(|byte| *byte = rng.next_u64() as u8),
             2 => {
                 let sector = at / SECTOR * SECTOR;
                 self.durable[sector..end.min(sector + SECTOR)].fill(0);

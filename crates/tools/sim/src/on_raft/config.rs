@@ -26,7 +26,7 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> raft::Config {
     config.inflight_bytes_max = [8 << 20, SMALL_WINDOW_BYTES][rng.below(2) as usize];
     config.cache_bytes_max = [32 << 20, 16 << 10, 1 << 10][rng.below(3) as usize];
     // Short, so that a run needs many snapshots.
-    config.catching_up = Duration::from_secs(1);
+    config.catch_up_timeout = Duration::from_secs(1);
     config.uncommitted_bytes_max = [64 << 20, 32 << 10][rng.below(2) as usize];
     config.apply_bytes_max = [1 << 20, 2 << 10][rng.below(2) as usize];
     if options.measures_recovery() {

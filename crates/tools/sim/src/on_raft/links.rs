@@ -320,7 +320,7 @@ fn lose_link<S: Stack>(world: &mut World<Raft<S>>, member: usize, peer: usize, c
     world.trace.record(world.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
         TraceLine::Disconnect(format!("m{}: the link to m{} is {cause:?}", member + 1, peer + 1))
     });
-    world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, how: cause });
+    world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Peer, cause });
 }
 
 /// Drops the link to a peer that refused a connection and was replaced by a copy, until the original is reachable again.

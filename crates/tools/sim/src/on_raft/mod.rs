@@ -303,7 +303,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
     ) -> raft::Raft {
         let is_witness = S::HAS_DATA_FILE && state.applied.index < state.base.index || world.members[member].space.has_discarded;
         let recovered = raft::Recovered {
-            promise: state.hard_state,
+            hard_state: state.hard_state,
             base: state.base,
             terms: state.runs.iter().map(|(first, _)| (first.index, first.epoch)).collect(),
             last: state.last.index,
@@ -312,7 +312,7 @@ impl<S: Stack> SystemUnderTest for Raft<S> {
         };
         let node = &mut world.members[member];
         let config = raft::Config { id: id(member), ..world.plan.config.clone() };
-        let mut core = raft::Raft::new(config, recovered, node.rng.draw(), now);
+        let mut core = raft::Raft::new(config, recovered, node.rng.next_u64(), now);
         if is_witness {
             core.become_witness();
         }

@@ -54,7 +54,7 @@ pub(super) fn recreate_cluster<S: Stack>(world: &mut World<Raft<S>>, options: &S
         return false;
     }
     let Some(loss) = choose_loss(world, &mut rng) else { return false };
-    let mut other = replace_disks(world, &loss, options, rng.draw());
+    let mut other = replace_disks(world, &loss, options, rng.next_u64());
     let mut elapsed = Duration::ZERO;
     while elapsed < OVERLAP_DURATION
         && world.run_until(world.time.now() + TIME_STEP)

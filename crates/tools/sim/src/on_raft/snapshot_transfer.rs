@@ -57,7 +57,7 @@ impl SnapshotTransfer {
 
 /// Starts sending the newest snapshot.
 pub(crate) fn start_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, message: Message) {
-    let (from_incarnation, transfer_id) = (world.members[from].incarnation, world.rng.draw());
+    let (from_incarnation, transfer_id) = (world.members[from].incarnation, world.rng.next_u64());
     let transfer = |stage| Box::new(SnapshotTransfer { from, from_incarnation, to, transfer_id, stage });
     let newest = match world.process(from).store.machine_storage.newest() {
         Ok(newest) => newest,

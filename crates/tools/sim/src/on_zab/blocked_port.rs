@@ -28,10 +28,10 @@ pub(super) fn check_recovery<S: Stack>(world: &mut World<Zab<S>>) -> Option<()> 
 }
 
 fn block_port<S: Stack>(world: &mut World<Zab<S>>, member: usize, duration: Duration) {
-    let how = if world.rng.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
-    world.fault(Fault::BlockedPort, || format!("quorum port of m{} for {} ms: {how:?}", member + 1, duration.as_millis()));
+    let cause = if world.rng.one_in(1, 2) { LinkLoss::Refused } else { LinkLoss::Lost };
+    world.fault(Fault::BlockedPort, || format!("quorum port of m{} for {} ms: {cause:?}", member + 1, duration.as_millis()));
     for peer in (0..world.members.len()).filter(|&peer| peer != member) {
-        world.network.path_mut(peer, member).quorum_port_block = Some((world.time.now() + duration, how));
+        world.network.path_mut(peer, member).quorum_port_block = Some((world.time.now() + duration, cause));
         if world.links.follows(peer, member) {
             links::reset_link(world, peer, member, LinkKind::Quorum);
             links::reset_link(world, member, peer, LinkKind::Quorum);

@@ -335,9 +335,9 @@ impl StateMachine for CheckedTree {
     type Event = znodes::Event;
     type Cursor = znodes::SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, _: WallTime) {
+    fn set_time(&mut self, now: Instant, _: WallTime) {
         self.now = now;
-        self.tree.tell_time(now, self.wall_time());
+        self.tree.set_time(now, self.wall_time());
     }
 
     fn prepare(&mut self, next: Position, _: WallTime, from: NodeId, request: ClientWriteRequest) -> znodes::Txn {
@@ -357,10 +357,10 @@ impl StateMachine for CheckedTree {
         txn
     }
 
-    fn abandon(&mut self) {
+    fn on_step_down(&mut self) {
         self.last_active.clear();
         self.closing.clear();
-        self.tree.abandon();
+        self.tree.on_step_down();
     }
 
     fn apply(&mut self, position: Position, command: znodes::Txn, events: &mut Vec<znodes::Event>) -> Response {
@@ -407,7 +407,7 @@ impl StateMachine for CheckedTree {
         self.tree.lead(now);
     }
 
-    fn hear(&mut self, now: Instant, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
+    fn on_session_message(&mut self, now: Instant, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
         match &note {
             SessionMessage::Touched(sessions) => {
                 sessions.iter().for_each(|&(session, timeout)| self.on_session_active(now, session, timeout));
@@ -415,7 +415,7 @@ impl StateMachine for CheckedTree {
             SessionMessage::Revalidate { session, timeout } => self.on_session_active(now, *session, *timeout),
             SessionMessage::Revalidated { .. } => {}
         }
-        self.tree.hear(now, from, note)
+        self.tree.on_session_message(now, from, note)
     }
 
     fn take_session_request(&mut self) -> Option<ClientWriteRequest> {

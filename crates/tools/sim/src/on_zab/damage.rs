@@ -93,7 +93,7 @@ fn damage(disk: &Disk, path: &str, rng: &mut Rng) -> io::Result<&'static str> {
             "a zeroed block"
         }
         3 => {
-            bytes[block].fill_with(|| rng.draw() as u8);
+            bytes[block].fill_with(|| rng.next_u64() as u8);
             "a random block"
         }
         4 => {

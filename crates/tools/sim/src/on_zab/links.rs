@@ -78,7 +78,7 @@ pub(super) fn on_dialed<S: Stack>(
         return;
     }
     let block = world.network.path_mut(member, peer).quorum_port_block;
-    let block = block.filter(|&(until, _)| link == LinkKind::Quorum && world.time.now() < until).map(|(_, how)| how);
+    let block = block.filter(|&(until, _)| link == LinkKind::Quorum && world.time.now() < until).map(|(_, cause)| cause);
     if block == Some(LinkLoss::Lost) || !world.network.completes_handshake(member, peer) {
         if attempt < ATTEMPTS_MAX {
             let retry = LinkOrClientEvent::Dialed { member, peer, link, incarnation, attempt: attempt + 1, number };
@@ -118,7 +118,7 @@ fn dial_failed<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, 
     world.trace.record(world.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
         format!("m{} cannot reach m{}'s {link:?} port: {cause:?}", member + 1, peer + 1)
     });
-    world.step(member, Input::Disconnected { peer: id(peer), link, how: cause });
+    world.step(member, Input::Disconnected { peer: id(peer), link, cause });
 }
 
 /// The server with the larger id opens the election connection. A request from the one with the smaller id shows that any
@@ -129,7 +129,7 @@ pub(super) fn on_connection_request<S: Stack>(world: &mut World<Zab<S>>, member:
     }
     if let Some((conn, end)) = world.links.slot(member, peer, LinkKind::Election) {
         world.links.close(&mut world.network, &mut world.rng, &mut world.time, conn, end);
-        world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Election, how: LinkLoss::Lost });
+        world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Election, cause: LinkLoss::Lost });
     }
     let missing = world.is_running(member, incarnation) && world.links.slot(member, peer, LinkKind::Election).is_none();
     if missing && !std::mem::replace(&mut world.links.outbox(member, peer).dialing, true) {
@@ -196,7 +196,7 @@ fn accept<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize) {
         flush(world, member, peer, conn, end);
     }
     if replaced {
-        world.step(member, Input::Disconnected { peer: id(peer), link, how: LinkLoss::Lost });
+        world.step(member, Input::Disconnected { peer: id(peer), link, cause: LinkLoss::Lost });
     }
     if world.is_running(member, incarnation) {
         world.step(member, Input::Connected { peer: id(peer), link, incarnation: 0 });
@@ -222,7 +222,7 @@ pub(super) fn disconnect_from<S: Stack>(world: &mut World<Zab<S>>, member: usize
 
 pub(super) fn on_closed<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, incarnation: u64) {
     if world.is_running(member, incarnation) {
-        world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, how: LinkLoss::Lost });
+        world.step(member, Input::Disconnected { peer: id(peer), link: LinkKind::Quorum, cause: LinkLoss::Lost });
     }
 }
 
@@ -386,7 +386,7 @@ fn on_connection_lost<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usi
     world.trace.record(world.time.now(), (member << 8 | peer << 16 | 13) as u64, || {
         TraceLine::Disconnect(format!("m{}: the {link:?} link to m{} is {cause:?}", member + 1, peer + 1))
     });
-    world.step(member, Input::Disconnected { peer: id(peer), link, how: cause });
+    world.step(member, Input::Disconnected { peer: id(peer), link, cause });
 }
 
 fn schedule_connection_timeout<S: Stack>(rng: &mut Rng, time: &mut Timeline<Zab<S>>, conn: usize, end: usize, member: usize) {

@@ -329,7 +329,7 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         let repair_bound = recovered.repair_bound;
         let reconfiguration = world.links.rollout.reconfiguration(&world.plan, member, &recovered.reconfigs);
         let recovered = zab::Recovered {
-            promise: recovered.hard_state,
+            hard_state: recovered.hard_state,
             snapshot: recovered.snapshot,
             last: recovered.last,
             tail: recovered.tail,
@@ -338,9 +338,9 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
         };
         let (configuration, earlier) = world.links.rollout.memberships_of(member);
         let config = zab::Config { id: id(member), configuration, earlier, reconfiguration, ..world.plan.config.zab.clone() };
-        let seed = world.members[member].rng.draw();
+        let seed = world.members[member].rng.next_u64();
         let core = match repair_bound {
-            Some(bound) => zab::Zab::repairing(config, recovered.promise, bound, seed, now),
+            Some(bound) => zab::Zab::repairing(config, recovered.hard_state, bound, seed, now),
             None => zab::Zab::new(config, recovered, seed, now),
         };
         let core = core.with_observing(world.plan.config.observer_config).with_empty_write(empty_write());

@@ -104,16 +104,16 @@ fn chunks_of<M: StateMachine>(machine: &mut M) -> Vec<Bytes> {
 
 fn install<S: Stack>(world: &mut World<Zab<S>>, member: usize, position: Position, snapshot: &Bytes) -> Result<(), DiskError> {
     let zab = world.process(member).protocol.consensus().core();
-    let promise = Some(restore::hard_state(zab, position.epoch));
+    let hard_state = Some(restore::hard_state(zab, position.epoch));
     let after = world.checker.borrow().members[member].last();
     let entries = vec![Entry { position, kind: EntryKind::Command, data: Bytes::new() }];
     let digest = S::Machine::restore(&mut std::iter::once(snapshot.clone())).ok().and_then(|machine| machine.digest());
     let mut checker = world.checker.borrow_mut();
-    checker.on_persist(member, &Persist { ticket: Ticket(u64::MAX), promise: None, append: Some(Append { after, entries }) });
+    checker.on_persist(member, &Persist { ticket: Ticket(u64::MAX), hard_state: None, append: Some(Append { after, entries }) });
     checker.restored(member, position, digest);
     drop(checker);
     let store = &mut world.process(member).store;
-    store.log.write(&[Persist { ticket: Ticket(0), promise, append: None }])?;
+    store.log.write(&[Persist { ticket: Ticket(0), hard_state, append: None }])?;
     store.replace(position, snapshot)
 }
 

@@ -131,7 +131,7 @@ impl SessionClientsAndPorts {
         let (xid, (path, exists)) = (self.session_clients[client].xid, self.random_path());
         let last_read = self.tree_client(client).connection.last_read.clone();
         let (has_watches, rng) = (plan.uses(Feature::PersistentWatches), &mut self.rng);
-        let (data, version) = (Some(rng.draw().to_string().into()), pick(rng, &[-1, -1, -1, 0, 1]));
+        let (data, version) = (Some(rng.next_u64().to_string().into()), pick(rng, &[-1, -1, -1, 0, 1]));
         let (mode, watcher_type) = pick(
             rng,
             &[(AddMode::Persistent, WatcherType::Persistent), (AddMode::PersistentRecursive, WatcherType::PersistentRecursive)],

@@ -295,7 +295,7 @@ fn held_connection_does_not_take_back_a_moved_session() {
     harness.call(id, &RequestWithHeader::write(2, set("/a", "stale")));
     harness.tree.lead(harness.now);
     let moved = SessionMessage::Revalidate { session: harness.session(id), timeout: 10_000 };
-    harness.tree.hear(harness.now, NodeId(2), moved);
+    harness.tree.on_session_message(harness.now, NodeId(2), moved);
     harness.set_serving(true);
     harness.confirm();
     assert!(harness.is_closed(id));

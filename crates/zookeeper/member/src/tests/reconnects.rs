@@ -21,7 +21,7 @@ impl Harness {
     }
 
     fn resume_elsewhere(&mut self, session: i64) {
-        self.tree.hear(self.now, OTHER, SessionMessage::Revalidate { session, timeout: 10_000 });
+        self.tree.on_session_message(self.now, OTHER, SessionMessage::Revalidate { session, timeout: 10_000 });
         let record = self.tree.take_session_request().expect("the leader records the move");
         let _ = self.apply_from(OTHER, record);
         self.finish_iteration();

@@ -70,7 +70,7 @@ mod tests {
     fn durations(latency_ms: u64, bytes_per_ms: usize) -> Vec<u64> {
         let entry = Entry { position: Position::ZERO, kind: EntryKind::Command, data: vec![0; 200_000].into() };
         let append = Some(Append { after: Position::ZERO, entries: vec![entry] });
-        let writes = vec![Persist { ticket: Ticket(1), promise: None, append }; 300];
+        let writes = vec![Persist { ticket: Ticket(1), hard_state: None, append }; 300];
         let (mut limit, mut queue) = (BatchLimit::new((1 << 20, 64 << 20), Duration::from_secs(2)), &writes[..]);
         let mut durations = Vec::new();
         while !queue.is_empty() {

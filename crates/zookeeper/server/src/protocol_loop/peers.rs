@@ -39,7 +39,7 @@ impl ProtocolLoop {
             PeerEvent::Unreachable { peer, link: LinkKind::Quorum, .. } if self.quorum.is_dialing(peer) => {}
             PeerEvent::Unreachable { peer, link, loss } => {
                 self.status.links.mark_down(peer, link, loss);
-                self.handle(Input::Disconnected { peer, link, how: loss });
+                self.handle(Input::Disconnected { peer, link, cause: loss });
             }
             PeerEvent::Received { peer, link, connection, messages, extras, permit } => {
                 drop(permit);
@@ -147,7 +147,7 @@ impl ProtocolLoop {
                 self.peer_memberships.remove(&peer);
             }
             let fetch = if link == LinkKind::Quorum { self.deferred_fetches.remove(&peer) } else { None };
-            self.handle(Input::Disconnected { peer, link, how: loss });
+            self.handle(Input::Disconnected { peer, link, cause: loss });
             // Complete the deferred fetch, or the protocol would never issue another for this peer, even after it reconnects.
             if let Some(consensus::Fetch { reader, .. }) = fetch {
                 self.handle(Input::Fetched { reader, entries: Vec::new() });

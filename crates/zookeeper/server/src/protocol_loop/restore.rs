@@ -79,7 +79,7 @@ impl ProtocolLoop {
         let hard_state = restore::hard_state(self.protocol.consensus(), epoch_floor);
         self.send_to_log_thread(LogCommand::Persist(vec![Persist {
             ticket: Ticket(0),
-            promise: Some(hard_state),
+            hard_state: Some(hard_state),
             append: None,
         }]));
         self.send_to_data_thread(SnapshotAndFetchCommand::Replace(snapshot));

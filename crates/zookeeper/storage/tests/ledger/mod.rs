@@ -139,7 +139,7 @@ pub(crate) fn write_chunks(mut writer: SnapshotWriter, stream: &[u8]) -> Result<
 }
 
 pub(crate) fn persist(ticket: u64, hard_state: Option<HardState>, append: Option<Append>) -> Persist {
-    Persist { ticket: Ticket(ticket), promise: hard_state, append }
+    Persist { ticket: Ticket(ticket), hard_state, append }
 }
 
 /// Generates a few entries after `last`, possibly advancing to `epoch`. After a truncation all of them are in the new epoch, so

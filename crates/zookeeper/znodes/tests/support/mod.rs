@@ -49,11 +49,11 @@ impl Leader {
         let duration = Duration::from_millis(millis);
         self.now = self.now + duration;
         self.wall = WallTime(self.wall.0 + duration);
-        self.tree.tell_time(self.now, self.wall);
+        self.tree.set_time(self.now, self.wall);
     }
 
     pub(crate) fn prepare(&mut self, from: NodeId, request: ClientWriteRequest) -> Txn {
-        self.tree.tell_time(self.now, self.wall);
+        self.tree.set_time(self.now, self.wall);
         let txn = self.tree.prepare(self.next, self.wall, from, request);
         assert_eq!(txn.header.position, self.next);
         self.next = Position::new(self.next.epoch, self.next.index + 1);
@@ -101,7 +101,7 @@ impl Leader {
     }
 
     pub(crate) fn on_session_note(&mut self, from: NodeId, note: SessionMessage) -> Option<SessionMessage> {
-        self.tree.hear(self.now, from, note)
+        self.tree.on_session_message(self.now, from, note)
     }
 
     pub(crate) fn read_as(&self, ids: &[Id], op: QueryOp) -> Response {

@@ -18,7 +18,7 @@ impl Checker<RaftRules> {
 
     /// Records and checks the membership changes in a write that is already in the member's record.
     pub(crate) fn check_appended_changes(&mut self, member: usize, persist: &Persist) {
-        if let Some(hard_state) = persist.promise {
+        if let Some(hard_state) = persist.hard_state {
             self.members[member].protocol.written_commit = hard_state.committed;
         }
 

@@ -98,7 +98,7 @@ impl Checker<RaftRules> {
     /// If the `later` outputs of the step reject the candidate's new request, the grant belongs to its deferred one.
     pub(crate) fn check_pre_vote(&mut self, member: usize, term: u64, candidate: NodeId, later: &[Output<Message, Decision>]) {
         let was_deferred = later.iter().any(|output| {
-            matches!(output, Output::Explain(Decision::RefusedVote { candidate: id, ballot: VoteKind::Pre, .. }) if *id == candidate)
+            matches!(output, Output::Explain(Decision::RejectedVote { candidate: id, kind: VoteKind::Pre, .. }) if *id == candidate)
         });
         let Some(candidate) = self.member_of(candidate) else { return };
         let record = &self.members[member].protocol;

@@ -38,8 +38,8 @@ impl Checker<RaftRules> {
             );
             let is_transfer_target = protocol.transfer_term >= lease.term;
             let vote_term = |output: &Output<Message, Decision>| match output {
-                Output::Explain(Decision::Voted { ballot: VoteKind::Real, term, .. }) if !is_transfer_request => Some(*term),
-                Output::Explain(Decision::Stood { ballot: VoteKind::Real, term, .. }) if !is_transfer_target => Some(*term),
+                Output::Explain(Decision::Voted { kind: VoteKind::Real, term, .. }) if !is_transfer_request => Some(*term),
+                Output::Explain(Decision::Campaigned { kind: VoteKind::Real, term, .. }) if !is_transfer_target => Some(*term),
                 _ => None,
             };
             // A vote in the lease's own term cannot elect another leader.
@@ -86,8 +86,7 @@ mod tests {
         checker.borrow_mut().on_started(0, &state);
 
         let configuration = checker.borrow().configurations[0].clone();
-        let recovered =
-            raft::Recovered { promise: hard_state, base: zero, terms: Vec::new(), last: 0, applied: zero, configuration };
+        let recovered = raft::Recovered { hard_state, base: zero, terms: Vec::new(), last: 0, applied: zero, configuration };
         let config = raft::Config { vote_lease: false, ..raft::Config::new(id(0)) };
         CheckedCore::new(raft::Raft::new(config, recovered, 1, Instant::ZERO), 0, checker.clone())
     }

@@ -91,7 +91,7 @@ impl Checker<RaftRules> {
         let is_vote_decision = |output: &Output<Message, Decision>| {
             matches!(
                 output,
-                Output::Explain(Decision::Voted { .. } | Decision::RefusedVote { .. } | Decision::KeptWaiting { .. })
+                Output::Explain(Decision::Voted { .. } | Decision::RejectedVote { .. } | Decision::PreVoteDeferred { .. })
             )
         };
         let vote_requested = matches!(input_record, InputSummary::Received { term, message: CheckerMessageSummary::VoteRequest { .. }, .. }

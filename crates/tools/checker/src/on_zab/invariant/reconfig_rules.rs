@@ -31,7 +31,9 @@ impl Checker<ZabRules> {
             let (epoch_acks, new_leader_acks) = (record.epoch_acks, record.new_leader_acks);
             match output {
                 Output::ChangeRole { .. } => (record.epoch_acks, record.new_leader_acks) = (0, 0),
-                Output::Persist(persist) if is_leader && persist.promise.is_some_and(|epochs| epochs.current == epochs.epoch) => {
+                Output::Persist(persist)
+                    if is_leader && persist.hard_state.is_some_and(|epochs| epochs.current == epochs.epoch) =>
+                {
                     self.check_all_quorums(member, epoch_acks, "ACKEPOCH");
                 }
                 Output::Explain(Decision::Leads { .. }) => {

@@ -51,7 +51,7 @@ fn next_request(rng: &mut Rng, auth: &AuthModel) -> AuthRequest {
     let (user, role): (Bytes, Bytes) = (pick(rng, &USERS).into(), pick(rng, &ROLES).into());
     let (key, range_end) = pick(rng, &RANGES);
     let (key, range_end) = (Bytes::from(key), Bytes::from(range_end));
-    let password = Some(PasswordHash(rng.draw().to_string().into()));
+    let password = Some(PasswordHash(rng.next_u64().to_string().into()));
     // Mostly build up a state in which permissions matter.
     match rng.below(40) {
         0 => AuthRequest::Disable,

@@ -311,13 +311,13 @@ impl StateMachine for CheckedKeyspace {
     type Event = Infallible;
     type Cursor = keyspace::SnapshotCursor;
 
-    fn tell_time(&mut self, now: Instant, wall: WallTime) {
+    fn set_time(&mut self, now: Instant, wall: WallTime) {
         if let Some(detail) = self.lease_audit.overdue(self.now) {
             self.with_checker(|keyspace_checker| keyspace_checker.violate_lease_ttl(detail));
         }
         self.lease_audit.observe_time(self.now, now);
         self.now = now;
-        self.inner.tell_time(now, wall);
+        self.inner.set_time(now, wall);
     }
 
     fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: KeyspaceRequest) -> KeyspaceRequest {
@@ -328,9 +328,9 @@ impl StateMachine for CheckedKeyspace {
         KeyspaceRequest { id: request.id, command }
     }
 
-    fn abandon(&mut self) {
+    fn on_step_down(&mut self) {
         self.lease_audit.on_step_down();
-        self.inner.abandon();
+        self.inner.on_step_down();
     }
 
     fn apply(&mut self, position: Position, request: KeyspaceRequest, events: &mut Vec<Infallible>) -> KeyspaceResult {
@@ -389,22 +389,22 @@ impl StateMachine for CheckedKeyspace {
         self.inner.read(query)
     }
 
-    fn attend(&mut self, query: Query) -> KeyspaceResult {
-        let mut result = self.begin_attend(query);
+    fn read_mut(&mut self, query: Query) -> KeyspaceResult {
+        let mut result = self.begin_read(query);
         loop {
             match result {
                 Ok(response) => return response,
-                Err(query_id) => result = self.continue_attend(query_id).ok_or(query_id),
+                Err(query_id) => result = self.continue_read(query_id).ok_or(query_id),
             }
         }
     }
 
-    fn begin_attend(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
+    fn begin_read(&mut self, query: Query) -> Result<KeyspaceResult, LongQueryId> {
         let renewed_lease = if let Query::LeaseRenew { id } = query { Some(id) } else { None };
         // A count must read no values.
         let count_query = matches!(query.inner(), Query::Range(range) if range.count_only).then(|| query.clone());
         let values_read = self.inner.values().lookups();
-        let response = self.inner.begin_attend(query);
+        let response = self.inner.begin_read(query);
         if let Some(query) = count_query {
             self.check_values_read(values_read, &query);
         }
@@ -416,12 +416,12 @@ impl StateMachine for CheckedKeyspace {
         response
     }
 
-    fn continue_attend(&mut self, query: LongQueryId) -> Option<KeyspaceResult> {
-        self.inner.continue_attend(query)
+    fn continue_read(&mut self, query: LongQueryId) -> Option<KeyspaceResult> {
+        self.inner.continue_read(query)
     }
 
-    fn end_attend(&mut self, query: LongQueryId) {
-        self.inner.end_attend(query);
+    fn end_read(&mut self, query: LongQueryId) {
+        self.inner.end_read(query);
     }
 
     fn stalled(&mut self, time: std::time::Duration) {

@@ -145,7 +145,7 @@ fn key_range(rng: &mut Rng) -> (Bytes, Bytes) {
 
 fn put(rng: &mut Rng, key: Bytes, leases: &[i64]) -> PutRequest {
     let mut value = BytesMut::new();
-    value.put_u64(rng.draw());
+    value.put_u64(rng.next_u64());
     let padding = [0, 40, 400][rng.below(3) as usize];
     value.put_bytes(b'.', padding);
     let lease = match rng.below(8) {

@@ -248,7 +248,7 @@ fn start_etcd_clients(world: &mut EtcdWorld) {
         keyspace_checker.drift = 2 * world.plan.drift as u32 + 10;
     }
     clients.servers = (0..world.plan.members_max())
-        .map(|_| SimEtcdServer::new(rng.draw(), 0, 1, Position::ZERO, etcd_member::Options::default()))
+        .map(|_| SimEtcdServer::new(rng.next_u64(), 0, 1, Position::ZERO, etcd_member::Options::default()))
         .collect();
     clients.kv_clients = (0..1 + rng.below(4)).map(|_| KvClient::default()).collect();
     clients.lease_clients = (0..1 + rng.below(4)).map(|_| LeaseClient::default()).collect();
