@@ -28,17 +28,17 @@ use core::time::Duration;
 /// Override a group only for its feature. A wrapper around another state machine must forward these methods, too.
 ///
 /// - Membership changes: [`configuration`](Self::configuration).
-/// - Leader-only state: [`lead`](Self::lead), [`on_step_down`](Self::abandon).
-/// - Timers, such as lease expiry: [`deadline`](Self::deadline), [`due`](Self::due), [`set_time`](Self::tell_time),
+/// - Leader-only state: [`lead`](Self::lead), [`on_step_down`](Self::on_step_down).
+/// - Timers, such as lease expiry: [`deadline`](Self::deadline), [`due`](Self::due), [`set_time`](Self::set_time),
 ///   [`stalled`](Self::stalled).
 /// - Large snapshots: [`end_snapshot`](Self::end_snapshot), [`detached_snapshot`](Self::detached_snapshot).
 /// - Long-running commands: [`begin_apply`](Self::begin_apply), [`continue_apply`](Self::continue_apply).
-/// - Queries that modify member-local state: [`read_mut`](Self::attend).
-/// - Long-running queries: [`begin_read`](Self::begin_attend), [`continue_read`](Self::continue_attend),
-///   [`end_read`](Self::end_attend).
-/// - Query scheduling under load: [`is_queued`](Self::takes_turns), [`query_bytes`](Self::query_bytes),
+/// - Queries that modify member-local state: [`read_mut`](Self::read_mut).
+/// - Long-running queries: [`begin_read`](Self::begin_read), [`continue_read`](Self::continue_read),
+///   [`end_read`](Self::end_read).
+/// - Query scheduling under load: [`is_queued`](Self::is_queued), [`query_bytes`](Self::query_bytes),
 ///   [`response_weight`](Self::response_weight).
-/// - ZooKeeper's sessions: [`on_session_message`](Self::hear), [`take_session_request`](Self::take_session_request),
+/// - ZooKeeper's sessions: [`on_session_message`](Self::on_session_message), [`take_session_request`](Self::take_session_request),
 ///   [`session_timeouts`](Self::session_timeouts).
 pub trait StateMachine: Sized {
     /// A client's write request.

@@ -61,7 +61,7 @@ impl Cluster {
 
     /// Elects `leader`, whose log retains `kept` uncommitted entries.
     fn elect(&mut self, leader: usize, kept: usize) {
-        self.machines[self.leader].abandon();
+        self.machines[self.leader].on_step_down();
         let kept = self.committed + kept.min(self.log.len() - self.committed);
         self.log.truncate(kept);
         self.term += 1;
@@ -395,7 +395,7 @@ fn only_leader_runs_lease_timers() {
     assert_eq!(follower.deadline(), at(103), "half the remaining TTL, including the extension");
     assert_eq!(follower.due(at(106)), [Command::LeaseRevoke { id: 7 }]);
     assert_eq!(follower.read_mut(Query::LeaseRenew { id: 7 }), Ok(KeyspaceResponse::LeaseRenewal(Renewal::Expired)));
-    follower.abandon();
+    follower.on_step_down();
     assert_eq!(follower.deadline(), Instant::NEVER);
     assert_eq!(follower.due(at(200)), []);
 }

@@ -314,7 +314,7 @@ pub(crate) fn heal_all<P: SystemUnderTest>(world: &mut World<P>) {
 }
 
 fn choose_connectivity<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> Vec<Connectivity> {
-    let next_u64 = |world: &mut World<P>, member: usize| {
+    let draw = |world: &mut World<P>, member: usize| {
         if core.contains(&member) {
             return Connectivity::Full;
         }
@@ -332,7 +332,7 @@ fn choose_connectivity<P: SystemUnderTest>(world: &mut World<P>, core: &[usize])
             mode
         }
     };
-    (0..world.members.len()).map(|member| next_u64(world, member)).collect()
+    (0..world.members.len()).map(|member| draw(world, member)).collect()
 }
 
 fn reconnect_rejoining<P: SystemUnderTest>(world: &mut World<P>, connectivity: &[Connectivity]) {
