@@ -24,5 +24,4 @@ jobs:
         with:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: cargo build --release
-      - run: cargo xtask soak search --for 2h --binary target/release/quorate
+      - run: cargo xtask soak search --for 2h

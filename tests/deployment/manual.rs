@@ -84,10 +84,10 @@ fn command_reference_examples_work() {
             shell.stop("watch");
             shell.stop("dev");
         } else {
-            shell.run(&line.replace("--for 60", "--for 1"));
+            shell.run(&line);
         }
     }
-    assert!(ran >= 6, "found only {ran} commands; has the page's format changed?");
+    assert!(ran >= 4, "found only {ran} commands; has the page's format changed?");
 }
 
 #[test]

@@ -25,8 +25,8 @@ mod release;
 mod release_config;
 mod screenshots;
 mod script_lint;
-mod search;
 mod shell;
+mod sim;
 mod stages;
 mod standalone;
 mod test;
@@ -61,6 +61,8 @@ usage: cargo xtask <command>
              chart              [--jobs 6] [--list] [GROUP | SCENARIO | GROUP/SCENARIO]…; name this stage last
   soak STAGE… --for DURATION [--binary FILE] [--seed N]
            run each stage for a time such as 30m or 2h, from a random seed
+  sim [OPTION]…
+           run, replay and explain simulated clusters by seed; `sim --help` lists the options
   explore [raft | zab  exhaustive | guided | nearby | replay  [OPTION]…]
            search the protocols and the replica for faults; without arguments, run CI's searches; `explore help` lists
            the options
@@ -112,6 +114,7 @@ fn main() -> ExitCode {
         Some("test") => test::test(&arguments[1..]),
         Some("prove") => prove::prove(&arguments[1..]),
         Some("soak") => prove::soak(&arguments[1..]),
+        Some("sim") => sim::command(&arguments[1..]),
         Some("explore") => explore::command(&arguments[1..]),
         Some("mutants") => mutants::mutants(&arguments[1..]),
         Some("incidents") => all_incidents(arguments.get(1).map(String::as_str)),

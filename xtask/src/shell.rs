@@ -67,10 +67,15 @@ pub(crate) fn metadata() -> Result<Value, String> {
     serde_json::from_str(&output).map_err(|error| format!("cargo metadata: {error}"))
 }
 
+pub(crate) fn target_dir() -> Result<PathBuf, String> {
+    let metadata = metadata()?;
+    let dir = metadata["target_directory"].as_str().ok_or("cargo metadata has no target_directory")?;
+    Ok(PathBuf::from(dir))
+}
+
 /// Returns the path of a workspace binary of the test build.
 pub(crate) fn built(program: &str) -> Result<PathBuf, String> {
-    let target = metadata()?["target_directory"].as_str().map(PathBuf::from).ok_or("cargo metadata has no target_directory")?;
-    let path = target.join("debug").join(program);
+    let path = target_dir()?.join("debug").join(program);
     if path.is_file() { Ok(path) } else { Err(format!("{} is missing: run the tests to build it", path.display())) }
 }
 

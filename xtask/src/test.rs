@@ -1,11 +1,11 @@
 //! The tests and the other pre-merge checks.
 
-use crate::search::search;
 use crate::shell::{built, cargo, exists, is_ci, is_root, run};
 use crate::stages::Stages;
 use crate::test_run::{REQUIRED, TestRun};
 use crate::{
-    compiler, deny, dist, explore, lint, messages, mutants, node_project, peers, release_config, script_lint, standalone, tidy,
+    compiler, deny, dist, explore, lint, messages, mutants, node_project, peers, release_config, script_lint, sim, standalone,
+    tidy,
 };
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -155,7 +155,7 @@ fn unprivileged_process_tests(skipped: &mut String) -> Stages {
 }
 
 /// Runs the pre-merge checks other than [`quick_tests`], and the tests that those have skipped. Unless `is_complete`, omits the
-/// search and the process tests that need root or the originals, which the release gate runs on its own binary.
+/// search and the process tests that need root or the originals, which the release gate runs on optimized builds.
 fn remaining_checks(is_complete: bool) -> Stages {
     let mut skipped = match read_skipped_tests() {
         Ok(skipped) => skipped,
@@ -208,7 +208,7 @@ fn background_checks(run: &TestRun, is_complete: bool) -> Stages {
     // The protocol crates' examples are the starting point for embedders. All other crates set `doctest = false`.
     stages.run("doctests", || run.run(&["--workspace", "--doc"], &[]));
     if is_complete {
-        stages.run("search", || search(&built("quorate")?, 1, SEARCH_DURATION));
+        stages.run("search", || sim::search(&built(sim::PROGRAM)?, 1, SEARCH_DURATION));
     }
     stages
 }

@@ -5,7 +5,7 @@ use bench::args::BenchCommand;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 use dev::args::DevArgs;
-use lab::args::{LabArgs, SimArgs};
+use lab::args::LabArgs;
 use std::ffi::OsString;
 use std::path::PathBuf;
 use why::args::WhyArgs;
@@ -68,8 +68,6 @@ pub(crate) enum Command {
     Salvage(salvage::SalvageArgs),
     /// Explain why the leader changed, from the members' journals
     Why(WhyArgs),
-    /// Run, replay and explain simulated clusters by seed
-    Sim(SimArgs),
     /// Benchmark Quorate, etcd or ZooKeeper
     Bench {
         #[command(subcommand)]

@@ -10,7 +10,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Diagnose", &["status", "top", "why", "endpoint"]),
     ("Administer etcd", &["member", "move-leader", "auth", "user", "role", "alarm", "compact", "defrag", "cluster-version"]),
     ("Back up and recover", &["snapshot", "backup", "restore", "recover", "verify", "salvage", "to-etcd"]),
-    ("Other", &["bench", "sim", "completion", "version"]),
+    ("Other", &["bench", "completion", "version"]),
 ];
 
 pub(crate) fn group_commands(root: Command) -> Command {

@@ -18,7 +18,7 @@
 //!   quorate recover                             makes one member the only member
 //!   quorate backup                              restores any point from the archive of a continuous backup
 //!   quorate verify, salvage                     check a data directory, and copy its readable data
-//!   quorate sim, bench                          simulation and benchmarks
+//!   quorate bench                               benchmarks
 //! ```
 
 #![forbid(unsafe_code)]
@@ -37,7 +37,6 @@ mod version;
 use args::{Cli, Command};
 use bench::args::BenchCommand;
 use cli::processes;
-use lab::simulate;
 use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
@@ -101,7 +100,6 @@ fn command(command: Command) -> ExitCode {
         Command::Verify(options) => salvage::verify(&options),
         Command::Salvage(options) => salvage::salvage(&options),
         Command::Why(options) => why::run(&options),
-        Command::Sim(options) => simulate::run(&options),
         Command::Bench { action: BenchCommand::Failover(options) } => bench::failover(&options),
         Command::Bench { action: BenchCommand::Zookeeper(options) } => bench::zookeeper(&options),
         Command::Bench { action: BenchCommand::Etcd { load } } => bench::etcd(&load),

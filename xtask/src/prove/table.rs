@@ -3,12 +3,11 @@
 use super::options::{Length, Options};
 use crate::dist::BINARY_ENV;
 use crate::peers::{self, Fetcher, conda};
-use crate::search::search;
 use crate::shell::{root, run};
 use crate::stages::{Stages, TestResults};
 use crate::test::{self, LONG_EFFORT, PROCESSES, SHORT_EFFORT, UNDER_LOAD};
 use crate::test_run::cargo_test;
-use crate::{chart, explore, fuzz, incidents, mutants, node_project, other_builds, standalone};
+use crate::{chart, explore, fuzz, incidents, mutants, node_project, other_builds, sim, standalone};
 use std::process::Command;
 
 type Outcome = Result<TestResults, String>;
@@ -32,7 +31,7 @@ pub(super) static STAGES: [Stage; 31] = [
     stage("chaos", |options| {
         processes(options, &["--include-ignored", "--test-threads=1", UNDER_LOAD], options.select(SHORT_EFFORT, LONG_EFFORT))
     }),
-    timed("search", |options| search(&options.binary()?, options.seed, options.duration(240, 3_600)).map(Into::into)),
+    timed("search", |options| sim::search(&sim::build_optimized()?, options.seed, options.duration(240, 3_600)).map(Into::into)),
     timed("explore", |options| explore::random_search(options.seed, options.duration(180, 3_600)).map(Into::into)),
     group("seeds", seeds),
     stage("mutants", |options| mutants::prove(options.select(Some(options.seed), None))),

@@ -36,6 +36,9 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
             if dependency["kind"] == "dev" {
                 continue;
             }
+            if !may_link(name, target) {
+                errors.push(format!("{name} must not depend on {target}, which must stay out of the server binary"));
+            }
             if is_io_free(name) && !is_io_free(target) {
                 errors.push(format!("{name} must not depend on {target}, which may do I/O"));
             }
@@ -73,6 +76,11 @@ fn may_depend(from: &str, to: &str) -> bool {
         "tools" | "quorate" | "fuzz" | "xtask" => true,
         _ => false,
     }
+}
+
+/// Only its command line links the simulator, so the server binary cannot depend on it through another crate.
+fn may_link(name: &str, target: &str) -> bool {
+    target != "sim" || name == "simulate"
 }
 
 fn is_io_free(name: &str) -> bool {
@@ -115,11 +123,17 @@ mod tests {
     #[test]
     fn only_the_binary_and_development_code_depend_on_tools() {
         for from in ["crates/tools/lab", "crates/quorate", "fuzz", "xtask"] {
-            assert!(allows_path(from, "crates/tools/sim"), "{from}");
+            assert!(allows_path(from, "crates/tools/script"), "{from}");
         }
         for from in ["crates/consensus", "crates/zab", "crates/common/cli", "crates/zookeeper/server", "crates/new", "new"] {
             assert!(!allows_path(from, "crates/tools/sim"), "{from}");
         }
+    }
+
+    #[test]
+    fn server_binary_does_not_link_the_simulator() {
+        assert!(may_link("simulate", "sim") && may_link("quorate", "lab"));
+        assert!(!may_link("quorate", "sim") && !may_link("lab", "sim"));
     }
 
     fn allows_path(from: &str, to: &str) -> bool {

@@ -21,10 +21,10 @@ mod play;
 mod recording;
 mod save;
 mod seed;
-pub mod simulate;
 mod stories;
 
-pub use seed::write as film_seed;
+pub use recording::Protocol;
+pub use seed::seed_page;
 
 use cli::signals::Signals;
 use http_body_util::{BodyExt, Limited};

@@ -16,7 +16,7 @@ pub(crate) struct Recording {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum Protocol {
+pub enum Protocol {
     Raft,
     Zab,
 }

@@ -2,34 +2,20 @@
 
 use super::recording::{PlaybackError, Protocol, RecordedRun, Recording, StoryStep};
 use super::save::{self, BilingualRecordingTitle, DisplayLanguage, SavedRecording};
+use checker::Violation;
 use script::{DisplayRole, RecordedStep};
-use sim::{Outcome, SimOptions, Violation};
 use std::collections::BTreeSet;
-use std::path::Path;
 
-/// Runs a seed and writes a recording of its final steps to `file`.
-pub fn write(options: &SimOptions, file: &Path) -> Result<Outcome, String> {
-    let (outcome, frames) = sim::record(options);
-    let saved = build_recording(options, &outcome, frames);
-    std::fs::write(file, save::page(&saved)).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
-    Ok(outcome)
+/// Renders the final steps of a simulated run as a standalone HTML page.
+pub fn seed_page(protocol: Protocol, seed: u64, violation: Option<&Violation>, frames: Vec<RecordedStep>) -> String {
+    save::page(&build_recording(protocol, seed, violation, frames))
 }
 
-fn build_recording(options: &SimOptions, outcome: &Outcome, frames: Vec<RecordedStep>) -> SavedRecording {
-    let protocol = match options.protocol {
-        sim::SimTarget::Raft | sim::SimTarget::Etcd => Protocol::Raft,
-        sim::SimTarget::Zab | sim::SimTarget::ZooKeeper => Protocol::Zab,
-    };
-    let steps = steps(protocol, hide_inactive_members(frames), final_caption(outcome));
+fn build_recording(protocol: Protocol, seed: u64, violation: Option<&Violation>, frames: Vec<RecordedStep>) -> SavedRecording {
+    let steps = steps(protocol, hide_inactive_members(frames), final_caption(violation));
     let last = steps.len().saturating_sub(1);
-    let fault = outcome.violation.as_ref().map(|violation| PlaybackError {
-        take: 0,
-        step: last,
-        broken: true,
-        text: violation.to_string(),
-    });
-    let seed = outcome.seed;
-    let title = match &outcome.violation {
+    let fault = violation.map(|violation| PlaybackError { take: 0, step: last, broken: true, text: violation.to_string() });
+    let title = match violation {
         Some(violation) => BilingualRecordingTitle {
             en: format!("Seed {seed} violates {:?}", violation.invariant),
             zh: format!("种子 {seed} 违反了 {:?}", violation.invariant),
@@ -64,8 +50,8 @@ fn hide_inactive_members(mut frames: Vec<RecordedStep>) -> Vec<RecordedStep> {
 }
 
 /// Returns the English and Chinese captions for the last frame.
-fn final_caption(outcome: &Outcome) -> (String, String) {
-    outcome.violation.as_ref().map_or_else(
+fn final_caption(violation: Option<&Violation>) -> (String, String) {
+    violation.map_or_else(
         || ("End of the run. No invariant was violated.".into(), "运行到此结束，没有违反任何规则。".into()),
         |Violation { invariant, .. }| {
             (format!("Invariant {invariant:?} is violated here."), format!("这里违反了规则 {invariant:?}。"))
@@ -111,11 +97,12 @@ fn steps(protocol: Protocol, frames: Vec<RecordedStep>, last_caption: (String, S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim::SwitchableMechanism;
+    use sim::{SimOptions, SimTarget, SwitchableMechanism};
 
     fn record(options: &SimOptions) -> SavedRecording {
         let (outcome, frames) = sim::record(options);
-        let saved = build_recording(options, &outcome, frames);
+        let protocol = if options.protocol == SimTarget::Zab { Protocol::Zab } else { Protocol::Raft };
+        let saved = build_recording(protocol, outcome.seed, outcome.violation.as_ref(), frames);
         let steps = &saved.film.takes[0].steps;
         assert!(steps.iter().all(|step| !step.moments.is_empty() && !step.en.is_empty() && !step.zh.is_empty()));
         for id in steps[0].moments[0].members.iter().map(|member| member.id) {
@@ -130,7 +117,7 @@ mod tests {
 
     #[test]
     fn steps_are_split_at_faults_and_leader_changes() {
-        for protocol in [sim::SimTarget::Raft, sim::SimTarget::Zab] {
+        for protocol in [SimTarget::Raft, SimTarget::Zab] {
             let mut options = SimOptions::new(7);
             (options.protocol, options.seconds) = (protocol, 10);
             let saved = record(&options);

@@ -1,4 +1,4 @@
-//! Output of `quorate sim`.
+//! Output of `cargo xtask sim`.
 
 use crate::options::SimOptions;
 use crate::run::{Outcome, run};
@@ -71,16 +71,13 @@ pub fn run_many(
 /// Returns the exit code of a search, and explains any failure other than a violation.
 fn verdict(summary: &Summary, requires_coverage: bool) -> ExitCode {
     if summary.operations == 0 && summary.violations.is_empty() {
-        eprintln!("quorate sim: no seed checked an operation for linearizability. Run more seeds, or raise --seconds");
+        eprintln!("sim: no seed checked an operation for linearizability. Run more seeds, or raise --seconds");
         return ExitCode::FAILURE;
     }
 
     let missing: Vec<&str> = summary.coverage.missing().into_iter().map(|state| state.name()).collect();
     if requires_coverage && !missing.is_empty() {
-        eprintln!(
-            "quorate sim: no fault hit these rare states: {}. Run more seeds, with at least three members",
-            missing.join(", ")
-        );
+        eprintln!("sim: no fault hit these rare states: {}. Run more seeds, with at least three members", missing.join(", "));
         return ExitCode::FAILURE;
     }
     if summary.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -1,4 +1,4 @@
-//! Records the last steps of a run, which `quorate sim --film` shows in a browser.
+//! Records the last steps of a run, which `cargo xtask sim --film` shows in a browser.
 //!
 //! Runs are deterministic, so the recording is made in a second run, once the end is known. The first run has no recording
 //! overhead.

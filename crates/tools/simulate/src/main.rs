@@ -1,37 +1,60 @@
-//! `quorate sim`: deterministic cluster simulation, driven by seeds.
+//! The simulator's command line: `cargo xtask sim`.
+//!
+//! It is separate from [`sim`], so that the simulator and its tests build without the lab's web server.
 
-use crate::args;
-use crate::film_seed;
+#![forbid(unsafe_code)]
+
+mod args;
+
+use args::SimArgs;
+use clap::Parser;
 use sim::{SimOptions, SimTarget};
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::process::ExitCode;
+
+/// The servers' allocator, which is faster than glibc's for small, short-lived messages.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const DEFAULT_SEEDS: RangeInclusive<u64> = 1..=100;
 /// Seeds to run when only `--for` is given. Effectively unbounded.
 const UNBOUNDED_SEEDS: RangeInclusive<u64> = 1..=1 << 60;
 
 /// Runs one seed or many. The exit code is 0 only if no invariant was violated.
-pub fn run(options: &args::SimArgs) -> ExitCode {
-    let prepared = seeds(options).and_then(|seeds| settings(options, *seeds.start()).map(|settings| (seeds, settings)));
+fn main() -> ExitCode {
+    let options = SimArgs::parse();
+    let prepared = seeds(&options).and_then(|seeds| settings(&options, *seeds.start()).map(|settings| (seeds, settings)));
     match prepared {
         Ok((_, settings)) if options.seed.is_some() => match &options.film {
             None => sim::cli::run_one(&settings),
-            Some(file) => match film_seed(&settings, file) {
-                Ok(outcome) => sim::cli::report(&outcome),
-                Err(reason) => usage_error(&reason),
-            },
+            Some(file) => film(&settings, file),
         },
         Ok((seeds, settings)) => sim::cli::run_many(seeds, options.time_limit, options.require_coverage, &settings),
         Err(reason) => usage_error(&reason),
     }
 }
 
+/// Runs one seed, and writes a recording of its final steps to `file`.
+fn film(settings: &SimOptions, file: &Path) -> ExitCode {
+    let protocol = match settings.protocol {
+        SimTarget::Raft | SimTarget::Etcd => lab::Protocol::Raft,
+        SimTarget::Zab | SimTarget::ZooKeeper => lab::Protocol::Zab,
+    };
+    let (outcome, frames) = sim::record(settings);
+    let page = lab::seed_page(protocol, outcome.seed, outcome.violation.as_ref(), frames);
+    match std::fs::write(file, page) {
+        Ok(()) => sim::cli::report(&outcome),
+        Err(error) => usage_error(&format!("cannot write {}: {error}", file.display())),
+    }
+}
+
 fn usage_error(reason: &str) -> ExitCode {
-    eprintln!("quorate sim: {reason}");
+    eprintln!("sim: {reason}");
     ExitCode::from(2)
 }
 
-fn settings(options: &args::SimArgs, seed: u64) -> Result<SimOptions, String> {
+fn settings(options: &SimArgs, seed: u64) -> Result<SimOptions, String> {
     let protocol = protocol(options)?;
     if options.observers > 0 && matches!(protocol, SimTarget::Raft | SimTarget::Etcd) {
         return Err("--observers requires Zab: all simulated Raft members are voters".into());
@@ -49,7 +72,7 @@ fn settings(options: &args::SimArgs, seed: u64) -> Result<SimOptions, String> {
 }
 
 /// Resolves the simulation target. `--stack zookeeper` implies Zab, and `--stack etcd` implies Raft.
-fn protocol(options: &args::SimArgs) -> Result<SimTarget, String> {
+fn protocol(options: &SimArgs) -> Result<SimTarget, String> {
     let explicit = options.protocol.as_deref();
     let protocol = explicit.unwrap_or("raft").parse().map_err(|error| format!("--protocol: {error}"))?;
     match (options.stack.as_str(), protocol) {
@@ -62,7 +85,7 @@ fn protocol(options: &args::SimArgs) -> Result<SimTarget, String> {
 }
 
 /// Parses the seed range. Unlike in Rust, `1..2000` is inclusive.
-fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
+fn seeds(options: &SimArgs) -> Result<RangeInclusive<u64>, String> {
     if let Some(seed) = options.seed {
         return Ok(seed..=seed);
     }
@@ -71,7 +94,7 @@ fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
     if text == "random" {
         let offset = runtime::clock::random_u64() >> 32;
         let first = offset + default.start();
-        eprintln!("quorate sim: starting at seed {first}");
+        eprintln!("sim: starting at seed {first}");
         return Ok(first..=offset + default.end());
     }
 
@@ -86,10 +109,8 @@ fn seeds(options: &args::SimArgs) -> Result<RangeInclusive<u64>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::SimArgs;
-    use clap::Parser;
 
-    fn options(line: &str) -> args::SimArgs {
+    fn options(line: &str) -> SimArgs {
         SimArgs::parse_from(["sim"].into_iter().chain(line.split_whitespace()))
     }
 
