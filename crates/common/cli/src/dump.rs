@@ -3,6 +3,8 @@
 //!
 //! A dedicated thread handles the signal, because the server thread may be the one that hangs.
 
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 use rustix::param::clock_ticks_per_second;
 use std::fmt::Write as _;
 use std::fs::{read_dir, read_to_string};
@@ -96,17 +98,14 @@ fn threads() -> String {
 
 /// Appends a line with the thread's name, state, wait channel and CPU time (proc(5): `stat`, `wchan`).
 fn describe(thread: &Path, text: &mut String) -> Option<()> {
-    let stat = read_to_string(thread.join("stat")).ok()?;
-    // The thread name may contain spaces and parentheses.
-    let (head, rest) = stat.rsplit_once(") ")?;
-    let name = head.split_once('(')?.1;
-    let fields: Vec<&str> = rest.split(' ').collect();
-    let ticks = fields.get(11)?.parse::<u64>().ok()? + fields.get(12)?.parse::<u64>().ok()?;
-    let state = match *fields.first()? {
-        "R" => "running",
-        "S" => "sleeping",
-        "D" => "waiting for disk I/O",
-        other => other,
+    let stat = Stat::from_file(thread.join("stat")).ok()?;
+    let name = stat.comm;
+    let ticks = stat.utime + stat.stime;
+    let state = match stat.state {
+        'R' => "running".to_owned(),
+        'S' => "sleeping".to_owned(),
+        'D' => "waiting for disk I/O".to_owned(),
+        other => other.to_string(),
     };
     let wchan = read_to_string(thread.join("wchan")).unwrap_or_default();
     let wchan = if matches!(wchan.as_str(), "" | "0") { String::new() } else { format!(" in {wchan}") };

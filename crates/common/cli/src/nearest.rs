@@ -1,5 +1,7 @@
 //! Finds the known name that is closest to a mistyped one, and words the warning about an unknown setting.
 
+use strsim::osa_distance;
+
 /// Parts of a name that suggest a security setting, separated by spaces.
 const SECURITY_WORDS: &str = "acl allowed auth ca-file ca_file cert cipher cors crl encrypt fips jaas kerberos key krb login ocsp \
                               passw principal sasl secret secur ssl super tls trust whitelist x509";
@@ -20,27 +22,7 @@ pub fn is_security_setting(name: &str) -> bool {
 /// Returns the known name closest to `input`, if it is close enough to suggest.
 pub fn nearest<'a>(input: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let distance_max = (input.len() / 3).max(2);
-    known.map(|name| (distance(input, name), name)).min().filter(|(edits, _)| *edits <= distance_max).map(|(_, name)| name)
-}
-
-/// Optimal string alignment distance: the number of insertions, deletions, substitutions and adjacent transpositions from `a` to
-/// `b`.
-fn distance(a: &str, b: &str) -> usize {
-    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    let mut rows: Vec<Vec<usize>> = vec![(0..=b.len()).collect()];
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let replaced = rows[i - 1][j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut best = replaced.min(rows[i - 1][j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(rows[i - 2][j - 2] + 1);
-            }
-            row.push(best);
-        }
-        rows.push(row);
-    }
-    rows[a.len()][b.len()]
+    known.map(|name| (osa_distance(input, name), name)).min().filter(|(edits, _)| *edits <= distance_max).map(|(_, name)| name)
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Reads a password from the terminal, without echo, or from standard input.
 
-use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use rpassword::ConfigBuilder;
 use std::io::{self, IsTerminal};
 
 /// Shows `prompt` only on a terminal.
@@ -15,16 +15,7 @@ pub fn read_from(prompt: &str, is_terminal: bool) -> Result<String, String> {
 }
 
 fn read_without_echo(prompt: &str) -> io::Result<String> {
-    let stdin = io::stdin();
-    let original = tcgetattr(&stdin)?;
-    let mut silent = original.clone();
-    silent.local_modes.remove(LocalModes::ECHO);
-    tcsetattr(&stdin, OptionalActions::Now, &silent)?;
-    eprint!("{prompt}");
-    let line = read_line();
-    tcsetattr(&stdin, OptionalActions::Now, &original)?;
-    eprintln!();
-    line
+    rpassword::prompt_password_with_config(prompt, ConfigBuilder::new().output_writer(&mut io::stderr()).build())
 }
 
 fn read_line() -> io::Result<String> {

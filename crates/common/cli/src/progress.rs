@@ -2,6 +2,8 @@
 
 use crate::units::size;
 use indicatif::{ProgressBar, ProgressFinish, ProgressState, ProgressStyle};
+use procfs_core::FromRead;
+use procfs_core::process::Io;
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -39,7 +41,6 @@ pub fn with_progress<T>(activity: &'static str, work: impl FnOnce() -> T) -> T {
 
 /// Returns `None` outside Linux.
 fn io_bytes() -> Option<[u64; 2]> {
-    let text = std::fs::read_to_string("/proc/self/io").ok()?;
-    let field = |name: &str| text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok());
-    Some([field("rchar:")?, field("wchar:")?])
+    let io = Io::from_file("/proc/self/io").ok()?;
+    Some([io.rchar, io.wchar])
 }

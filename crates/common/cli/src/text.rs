@@ -1,12 +1,18 @@
 //! Reads UTF-8 and UTF-16 text files, and prints text without passing control sequences to a terminal.
 
+use encoding_rs::Encoding;
 use std::io::{ErrorKind, IsTerminal, Write as _};
 use std::path::Path;
 use std::{fmt, fs, io};
 
-/// Reads a text file, converting UTF-16 to UTF-8 and stripping any byte order mark. Other content is returned unchanged.
+/// Reads a text file, and converts it with [`utf8`]. Rejects UTF-16 without a byte order mark, which parsers would misread.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
-    fs::read(path).map(|bytes| utf8(&bytes))
+    let bytes = fs::read(path)?;
+    if matches!(bytes[..], [1..=u8::MAX, 0, ..] | [0, 1..=u8::MAX, ..]) {
+        let reason = "the file has NUL bytes, like UTF-16 without a byte order mark; save it as UTF-8";
+        return Err(io::Error::new(ErrorKind::InvalidData, reason));
+    }
+    Ok(utf8(&bytes))
 }
 
 /// Prints text to stdout. A closed pipe is not an error.
@@ -55,22 +61,13 @@ pub fn shell_word(word: impl fmt::Display) -> String {
     shlex::try_quote(&word).expect("only NUL cannot be quoted").into_owned()
 }
 
-/// Removes a byte order mark, and converts UTF-16 to UTF-8.
+/// Converts text with a byte order mark to UTF-8 without one. Other bytes are unchanged, because their encoding depends on the
+/// format: Java reads zoo.cfg as ISO 8859-1.
 pub fn utf8(bytes: &[u8]) -> Vec<u8> {
-    match bytes {
-        [0xef, 0xbb, 0xbf, rest @ ..] => rest.to_vec(),
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        // Configuration files start with an ASCII character, so a zero byte indicates UTF-16.
-        [first, 0, ..] if *first != 0 => utf16(bytes, u16::from_le_bytes),
-        [0, second, ..] if *second != 0 => utf16(bytes, u16::from_be_bytes),
-        _ => bytes.to_vec(),
+    match Encoding::for_bom(bytes) {
+        Some((encoding, _)) => encoding.decode_with_bom_removal(bytes).0.into_owned().into_bytes(),
+        None => bytes.to_vec(),
     }
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Vec<u8> {
-    let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-    String::from_utf16_lossy(&units).into_bytes()
 }
 
 #[cfg(test)]
@@ -87,13 +84,21 @@ mod tests {
             [b"\xef\xbb\xbf", text.as_bytes()].concat(),
             [b"\xff\xfe", &little[..]].concat(),
             [b"\xfe\xff", &big[..]].concat(),
-            little,
-            big,
         ];
         for bytes in encodings {
             assert_eq!(utf8(&bytes), text.as_bytes(), "{bytes:?}");
         }
         assert_eq!((utf8(b""), utf8(b"1")), (vec![], b"1".to_vec()));
+        assert_eq!(utf8(b"f\xfcr"), b"f\xfcr");
+    }
+
+    #[test]
+    fn utf16_without_byte_order_mark_is_rejected() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for bytes in [b"a\0=\0", b"\0a\0="] {
+            fs::write(&file, bytes).unwrap();
+            assert!(read(file.path()).unwrap_err().to_string().contains("UTF-16 without a byte order mark"));
+        }
     }
 
     #[test]

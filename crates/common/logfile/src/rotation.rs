@@ -6,6 +6,9 @@
 //!
 //! A thread that logs only renames the file. The other steps run in the background, because compressing 100 MiB takes longer than
 //! an election timeout. A file that cannot be renamed, such as a mount point, keeps growing, as with Java's Logback.
+//!
+//! Rotation libraries name their files differently, so they would not delete etcd's old logs, and operators' patterns would not
+//! match.
 
 use crate::followed::{FollowedFile, directory};
 use flate2::write::GzEncoder;

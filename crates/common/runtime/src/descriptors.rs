@@ -3,7 +3,7 @@
 //! The kernel hands out the lowest free descriptor (POSIX §2.14), so the number of a new socket shows how many are really open,
 //! whatever holds them. Clients get only the numbers below a ceiling, which leaves the rest to the server.
 
-use crate::process_usage::raise_open_files_max;
+use crate::open_files::raise_open_files_max;
 use std::fmt;
 use std::os::fd::AsRawFd;
 

@@ -18,6 +18,7 @@ pub mod journal_queue;
 #[cfg(feature = "servers")]
 pub mod management;
 pub mod memory_limit;
+pub mod open_files;
 pub mod outdated_peer;
 #[cfg(feature = "servers")]
 pub mod own_pod;
@@ -26,6 +27,7 @@ pub mod page;
 pub mod panic_watch;
 pub mod peer_socket;
 pub mod peers_file;
+#[cfg(feature = "servers")]
 pub mod process_usage;
 pub mod protocol_queues;
 pub mod replica_queue;

@@ -2,6 +2,8 @@
 //!
 //! `/proc/self/cgroup` has the group's path in each hierarchy, and `/proc/self/mountinfo` tells which part of a hierarchy is
 //! mounted where (cgroups(7)). The lowest limit of the group and its ancestors applies.
+//!
+//! The files are parsed here, because `procfs-core` leaves the escapes in mount paths, and does not read cgroup limits.
 
 use std::fs;
 use std::path::{Component, Path, PathBuf};

@@ -8,6 +8,8 @@ use openssl::rsa::Rsa;
 use openssl::x509::{X509, X509Crl};
 
 /// Removes byte order marks, UTF-16 padding, indentation and blank lines. PEM itself is ASCII.
+///
+/// A decoder would not do: a chain is often concatenated from files that each have their own mark and encoding.
 fn normalize(file: &[u8]) -> String {
     let ascii: String = file.iter().filter(|byte| (1..0x80).contains(*byte)).map(|byte| char::from(*byte)).collect();
     let lines = ascii.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty());

@@ -66,8 +66,13 @@ impl PasswordSource {
             PasswordSource::None => Ok(String::new()),
             PasswordSource::Text(text) => Ok(text.clone()),
             PasswordSource::File(path) => {
-                let text = fs::read_to_string(path).map_err(|source| TlsSetupError::Read { path: path.clone(), source })?;
-                Ok(text.lines().next().unwrap_or_default().trim_start_matches('\u{feff}').to_owned())
+                let read_error = |source| TlsSetupError::Read { path: path.clone(), source };
+                let bytes = fs::read(path).map_err(read_error)?;
+                let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+                if is_malformed {
+                    return Err(read_error(std::io::Error::other("stream did not contain valid UTF-8")));
+                }
+                Ok(text.lines().next().unwrap_or_default().to_owned())
             }
         }
     }

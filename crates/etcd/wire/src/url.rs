@@ -2,6 +2,8 @@
 //!
 //! Member ids are hashes of the URL text, so the text is preserved except for the changes that Go's parser makes: lowercasing the
 //! scheme and trimming whitespace.
+//!
+//! The `url` crate would change the ids: it lowercases the host, drops a default port and appends a slash.
 
 use core::fmt;
 use thiserror::Error;

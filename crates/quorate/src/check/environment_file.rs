@@ -1,6 +1,8 @@
 //! Reads etcd's variables as systemd reads an `EnvironmentFile=` (systemd.exec(5), `env-file.c`).
 //!
 //! A shell may source the same file, so the common differences are warnings. They omit the values, which may be secret.
+//!
+//! Libraries for `.env` files follow other rules than systemd, and cannot report these differences.
 
 use std::collections::BTreeMap;
 use std::str::Chars;

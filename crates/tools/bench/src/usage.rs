@@ -1,6 +1,8 @@
 //! The resource usage of a process so far, read from `/proc` or, on macOS, from `ps`.
 
 use cli::processes::listener;
+use procfs_core::FromRead;
+use procfs_core::process::Stat;
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
@@ -41,13 +43,10 @@ fn process(address: &str) -> Option<u32> {
     local.then(|| listener(port.parse().ok()?)).flatten()
 }
 
-/// Sums utime and stime from `/proc/PID/stat` (proc_pid_stat(5)). The command name may contain spaces and parentheses.
+/// Sums utime and stime from `/proc/PID/stat` (proc_pid_stat(5)).
 fn cpu(stat: &str, ticks_per_second: u64) -> Option<Duration> {
-    let (_, after_name) = stat.rsplit_once(')')?;
-    let mut fields = after_name.split_whitespace().skip(11);
-    let user: u64 = fields.next()?.parse().ok()?;
-    let kernel: u64 = fields.next()?.parse().ok()?;
-    Some(Duration::from_millis((user + kernel) * 1000 / ticks_per_second.max(1)))
+    let stat = Stat::from_read(stat.as_bytes()).ok()?;
+    Some(Duration::from_millis((stat.utime + stat.stime) * 1000 / ticks_per_second.max(1)))
 }
 
 /// Parses a field of `/proc/PID/status`, such as VmRSS, into bytes.
@@ -79,7 +78,7 @@ mod tests {
 
     #[test]
     fn parses_stat_with_parentheses_in_name() {
-        let line = "42 (a) b (c) S 1 1 1 0 -1 4194560 1 2 3 4 150 50 7 8 20 0 1 0 1 1 1";
+        let line = "42 (a) b (c) S 1 1 1 0 -1 4194560 1 2 3 4 150 50 7 8 20 0 1 0 1 1 1 0 0 0 0 0 0 0 0 0 0 0 0 0";
         assert_eq!(cpu(line, 100), Some(Duration::from_secs(2)));
         assert_eq!(memory("Name:\tx\nVmRSS:\t    1024 kB\n", "VmRSS:"), Some(1 << 20));
         assert!(Usage::of(std::process::id()).is_some_and(|usage| usage.memory > 0));

@@ -197,13 +197,12 @@ async fn quotas(connection: &mut Connection, connection_args: &ConnectionArgs, a
 async fn multi(connection: &mut Connection, connection_args: &ConnectionArgs, operations: &[MultiOperation]) -> CommandResult {
     let mut from_stdin = Vec::new();
     if operations.is_empty() {
-        let text = data_or_stdin(None)?;
-        let text = std::str::from_utf8(&text);
-        let text =
-            text.map_err(|_| Failure::Message("multi: input is not valid UTF-8; no operations were applied".to_owned()))?;
-        for (line_index, line) in
-            text.trim_start_matches('\u{feff}').lines().enumerate().filter(|(_, line)| !line.trim().is_empty())
-        {
+        let bytes = data_or_stdin(None)?;
+        let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+        if is_malformed {
+            return Err(Failure::Message("multi: input is not valid UTF-8; no operations were applied".to_owned()));
+        }
+        for (line_index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             from_stdin.push(
                 super::options::operation(line)
                     .map_err(|reason| Failure::Message(format!("line {}: {reason}", line_index + 1)))?,

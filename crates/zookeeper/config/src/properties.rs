@@ -9,6 +9,8 @@
 //! ```
 //!
 //! As in Java, the input is decoded as ISO 8859-1, so non-ASCII characters should be written as `\uXXXX`.
+//!
+//! The parser is our own, so that it matches Java's in every detail and errors can name a line.
 
 use super::error::{ConfigError, KeySource};
 use cli::text;

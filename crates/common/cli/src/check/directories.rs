@@ -1,4 +1,6 @@
 //! Checks whether a server could use its directories, without modifying them.
+//!
+//! `procfs-core` cannot parse /proc/locks here: it does not distinguish the holder of a lock from its waiters.
 
 use rustix::fs::{Access, access, major, minor, stat};
 use std::fs;

@@ -1,5 +1,7 @@
 //! Finds free loopback ports, and the process that holds a port in use.
 
+use procfs_core::net::{TcpNetEntries, TcpState};
+use procfs_core::{ExplicitSystemInfo, FromReadSI};
 use std::collections::hash_map::RandomState;
 use std::fs;
 use std::hash::BuildHasher;
@@ -58,28 +60,30 @@ pub fn listener(port: u16) -> Option<u32> {
 }
 
 fn listening_process(port: u16) -> Option<(u32, String)> {
-    let inodes: Vec<String> = ["/proc/net/tcp", "/proc/net/tcp6"]
+    let inodes: Vec<u64> = ["/proc/net/tcp", "/proc/net/tcp6"]
         .iter()
         .filter_map(|table| fs::read_to_string(table).ok())
         .flat_map(|table| listening_inodes(&table, port))
         .collect();
-    inodes.iter().find_map(|inode| socket_owner(inode))
+    inodes.into_iter().find_map(socket_owner)
 }
 
 /// Returns the inodes of the sockets listening on `port` in a /proc/net/tcp table.
-fn listening_inodes(table: &str, port: u16) -> Vec<String> {
-    const LISTEN: &str = "0A";
-    let inode = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let (_, local) = fields.get(1)?.rsplit_once(':')?;
-        let listens = u16::from_str_radix(local, 16).ok()? == port && fields.get(3) == Some(&LISTEN);
-        listens.then(|| fields.get(9).map(|inode| (*inode).to_owned())).flatten()
+fn listening_inodes(table: &str, port: u16) -> Vec<u64> {
+    // The parser uses only the byte order.
+    let system = ExplicitSystemInfo {
+        boot_time_secs: 0,
+        ticks_per_second: 0,
+        page_size: 0,
+        is_little_endian: cfg!(target_endian = "little"),
     };
-    table.lines().skip(1).filter_map(inode).collect()
+    let Ok(TcpNetEntries(sockets)) = TcpNetEntries::from_read(table.as_bytes(), &system) else { return Vec::new() };
+    let listeners = sockets.iter().filter(|socket| socket.state == TcpState::Listen && socket.local_address.port() == port);
+    listeners.map(|socket| socket.inode).collect()
 }
 
 /// Returns the pid and name of the process that has the socket open.
-fn socket_owner(inode: &str) -> Option<(u32, String)> {
+fn socket_owner(inode: u64) -> Option<(u32, String)> {
     let link_target = format!("socket:[{inode}]");
     for process in fs::read_dir("/proc").ok()?.flatten() {
         let Some(pid) = process.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
@@ -117,7 +121,7 @@ mod tests {
                      0: 0100007F:094B 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 111 1\n\
                      1: 0100007F:094B 0100007F:C001 01 00000000:00000000 00:00000000 00000000     0        0 222 1\n\
                      2: 0100007F:094C 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 333 1\n";
-        assert_eq!(listening_inodes(table, 2379), ["111"]);
+        assert_eq!(listening_inodes(table, 2379), [111]);
     }
 
     #[test]

@@ -2,6 +2,8 @@
 //!
 //! TCP needs both directions, so packet loss in either one silences both ends of a connection. Only the kernel sees the
 //! difference: if a peer's SYNs arrive and the responses are lost, its connection attempts remain in the state `SYN_RECV`.
+//!
+//! The tables are parsed here, because `procfs-core` drops the retransmission count.
 
 use std::fs::read_to_string;
 use std::net::{IpAddr, SocketAddr};

@@ -2,6 +2,8 @@
 //!
 //! Cobra accepts flags before the command name, `--switch=false`, repeated flags (the last one wins), values that start with a
 //! hyphen, and unique prefixes of command names.
+//!
+//! Existing etcdctl scripts rely on these forms, and clap cannot be configured to accept all of them.
 
 use super::words::split_once;
 use crate::error::{Error, Result};

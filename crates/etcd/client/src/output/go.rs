@@ -43,20 +43,7 @@ pub(super) fn lease_id(id: i64) -> String {
 
 /// `time.Duration`, with seconds as the largest unit: `1.5s`, `17.874352ms`.
 pub(crate) fn duration(duration: Duration) -> String {
-    let nanoseconds = duration.as_nanos();
-    let (unit, name) = match nanoseconds {
-        0 => return "0s".to_owned(),
-        1..1_000 => (1, "ns"),
-        1_000..1_000_000 => (1_000, "µs"),
-        1_000_000..1_000_000_000 => (1_000_000, "ms"),
-        _ => (1_000_000_000, "s"),
-    };
-    let digits = unit.to_string().len() - 1;
-    let fraction = format!("{:0digits$}", nanoseconds % unit);
-    match fraction.trim_end_matches('0') {
-        "" => format!("{}{name}", nanoseconds / unit),
-        fraction => format!("{}.{fraction}{name}", nanoseconds / unit),
-    }
+    if duration.is_zero() { "0s".to_owned() } else { format!("{duration:?}") }
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! JSON Web Tokens (RFC 7519). A token carries the user name, and is signed with a key shared by all members (etcd: jwt.go,
 //! options.go).
+//!
+//! The `jsonwebtoken` crate lacks ES512 and rejects small RSA keys, both of which etcd accepts.
 
 use super::error::TokenOptionError;
 use base64::Engine;

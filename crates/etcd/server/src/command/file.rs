@@ -2,17 +2,16 @@
 //!
 //! Each part of a file that has no effect causes a warning, or an error if it looks like a security setting.
 
-mod whitespace;
+mod yaml;
 
 use super::error::{ConfigError, Source};
 use super::flags::{self, Flag, FlagSupport};
 use super::value::{ExpectedValue, FlagKind, ParsedFlagValue};
 use cli::nearest::{is_security_setting, nearest, no_effect_message};
 use cli::text;
-use saphyr::{Mapping, Scalar, Yaml, YamlLoader};
-use saphyr_parser::Parser;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use yaml::{Mapping, Node};
 
 /// Access restrictions that etcd also reads under the names of its Go fields, each with the documented setting.
 const GO_TLS_FIELDS: [(&str, &str); 4] = [
@@ -32,20 +31,21 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
     let file_error = |reason: String| ConfigError::File { path: path.to_owned(), reason };
     let bytes = text::read(Path::new(path)).map_err(|error| file_error(error.to_string()))?;
     // Invalid UTF-8 is allowed only in comments.
-    let text = whitespace::repair(String::from_utf8_lossy(&bytes).into_owned());
-
-    let mut loader = YamlLoader::<Yaml<'_>>::default();
-    // The last value wins, as in etcd.
-    loader.allow_duplicate_keys(true);
-    let error = Parser::new_from_str(&text).load(&mut loader, true).err().or_else(|| loader.error().cloned());
-    let documents = loader.into_documents();
+    let text = String::from_utf8_lossy(&bytes);
+    let (documents, error) = yaml::parse(&text);
+    let syntax_error = |reason: &str| match no_break_space_line(&text) {
+        Some(line) => {
+            file_error(format!("{reason}; line {line} has a no-break space (U+00A0), which YAML does not treat as a space"))
+        }
+        None => file_error(reason.to_owned()),
+    };
 
     let mut reader = YamlConfigReader { path, values: Values::new(), keys: BTreeSet::new(), warnings };
     match (documents.first(), &error) {
-        (Some(Yaml::Mapping(entries)), _) => reader.mapping("", entries)?,
-        (_, Some(error)) => return Err(file_error(error.to_string())),
+        (Some(Node::Mapping(entries)), _) => reader.mapping("", entries)?,
+        (_, Some(error)) => return Err(syntax_error(error)),
         (document, None) if document.is_none_or(is_empty) => {}
-        _ => return Err(file_error("expected a mapping of `key: value` pairs".to_owned())),
+        _ => return Err(syntax_error("expected a mapping of `key: value` pairs")),
     }
 
     if error.is_some() || !documents.iter().skip(1).all(is_empty) {
@@ -65,6 +65,14 @@ pub(super) fn read(path: &str, warnings: &mut Vec<String>) -> Result<Values, Con
     Ok(reader.values)
 }
 
+/// Returns the number of the first line that has a no-break space outside a comment.
+fn no_break_space_line(text: &str) -> Option<usize> {
+    let index = text
+        .lines()
+        .position(|line| line.chars().take_while(|&character| character != '#').any(|character| character == '\u{a0}'))?;
+    Some(index + 1)
+}
+
 struct YamlConfigReader<'a> {
     path: &'a str,
     values: Values,
@@ -74,24 +82,23 @@ struct YamlConfigReader<'a> {
 }
 
 impl YamlConfigReader<'_> {
-    fn mapping(&mut self, section: &str, entries: &Mapping<'_>) -> Result<(), ConfigError> {
-        for (key, node) in &merge(entries) {
-            let key = scalar(key).unwrap_or_default();
+    fn mapping(&mut self, section: &str, entries: &Mapping) -> Result<(), ConfigError> {
+        for (key, node) in entries {
             let name = format!("{section}{key}");
             if is_implied_by_ca_file(&name, node, entries) {
                 self.warnings.push(format!("unknown key {name:?} has no effect, and trusted-ca-file already implies it"));
             } else {
                 self.entry(&name, node)?;
             }
-            self.keys.insert(key);
+            self.keys.insert(key.clone());
         }
         Ok(())
     }
 
-    fn entry(&mut self, key: &str, node: &Yaml<'_>) -> Result<(), ConfigError> {
+    fn entry(&mut self, key: &str, node: &Node) -> Result<(), ConfigError> {
         match (find(key), node) {
             // A key without a value keeps the default, as in etcd's sample file.
-            (Some(_), Yaml::Value(Scalar::Null)) => Ok(()),
+            (Some(_), Node::Null) => Ok(()),
             (Some(flag), _) => match self.set(flag, node) {
                 Err(error) if tolerates_invalid_value(flag) => {
                     self.warnings.push(format!("{error}; the key has no effect"));
@@ -100,13 +107,13 @@ impl YamlConfigReader<'_> {
                 result => result,
             },
             (None, _) if !is_section(key) => self.unknown_key(key, node),
-            (None, Yaml::Mapping(entries)) => self.mapping(&format!("{key}."), entries),
+            (None, Node::Mapping(entries)) => self.mapping(&format!("{key}."), entries),
             (None, _) if is_empty(node) => Ok(()),
             (None, _) => Err(self.error(format!("{key} must contain indented `key: value` pairs"))),
         }
     }
 
-    fn unknown_key(&mut self, key: &str, node: &Yaml<'_>) -> Result<(), ConfigError> {
+    fn unknown_key(&mut self, key: &str, node: &Node) -> Result<(), ConfigError> {
         let lowercase = key.to_lowercase();
         if let Some((_, setting)) = GO_TLS_FIELDS.iter().find(|(field, _)| lowercase.ends_with(field) && !is_empty(node)) {
             return Err(self.error(format!("{key} is not supported, and ignoring it would weaken TLS; use {setting}")));
@@ -123,19 +130,19 @@ impl YamlConfigReader<'_> {
         ConfigError::File { path: self.path.to_owned(), reason }
     }
 
-    fn set(&mut self, flag: &'static Flag, node: &Yaml<'_>) -> Result<(), ConfigError> {
+    fn set(&mut self, flag: &'static Flag, node: &Node) -> Result<(), ConfigError> {
         let text = match node {
             // A common name may contain a comma.
-            Yaml::Sequence(items) if flag.name.ends_with("allowed-cn") => {
-                let names = items.iter().map(scalar).collect::<Option<_>>();
+            Node::Sequence(items) if flag.name.ends_with("allowed-cn") => {
+                let names = items.iter().map(|item| item.text().map(str::to_owned)).collect::<Option<_>>();
                 let names = names.ok_or_else(|| self.error("allowed-cn must be a list of names".to_owned()))?;
                 self.values.insert(flag.name, (ParsedFlagValue::List(names), Source::File));
                 return Ok(());
             }
-            Yaml::Sequence(items) if matches!(flag.kind, FlagKind::List) => {
-                Some(items.iter().filter_map(scalar).collect::<Vec<_>>().join(","))
+            Node::Sequence(items) if matches!(flag.kind, FlagKind::List) => {
+                Some(items.iter().filter_map(Node::text).collect::<Vec<_>>().join(","))
             }
-            node => scalar(node),
+            node => node.text().map(str::to_owned),
         };
 
         let invalid_value = |expected| ConfigError::InvalidValue {
@@ -143,7 +150,7 @@ impl YamlConfigReader<'_> {
             value: match &text {
                 Some(_) if flag.is_secret() => "(hidden)".to_owned(),
                 Some(text) => text.clone(),
-                None => if node.is_mapping() { "a mapping" } else { "a list" }.to_owned(),
+                None => if matches!(node, Node::Mapping(_)) { "a mapping" } else { "a list" }.to_owned(),
             },
             source: Source::File,
             expected,
@@ -174,27 +181,14 @@ impl YamlConfigReader<'_> {
 }
 
 /// Whether an unknown key that installation guides write requests only what `trusted-ca-file` in the same section does.
-fn is_implied_by_ca_file(key: &str, node: &Yaml<'_>, section: &Mapping<'_>) -> bool {
-    let ca_file = section.iter().find(|(key, _)| key.as_str() == Some("trusted-ca-file")).and_then(|(_, node)| scalar(node));
+fn is_implied_by_ca_file(key: &str, node: &Node, section: &Mapping) -> bool {
+    let ca_file = section.iter().find(|(key, _)| key == "trusted-ca-file").and_then(|(_, node)| node.text());
     match key {
-        _ if ca_file.as_ref().is_none_or(String::is_empty) => false,
+        _ if ca_file.is_none_or(str::is_empty) => false,
         "peer-transport-security.peer-client-cert-auth" => true,
-        "peer-transport-security.ca-file" | "client-transport-security.ca-file" => scalar(node) == ca_file,
+        "peer-transport-security.ca-file" | "client-transport-security.ca-file" => node.text() == ca_file,
         _ => false,
     }
-}
-
-/// Expands YAML's merge key, `<<`. As in etcd, later entries replace earlier ones, and the first mapping in a list wins.
-fn merge<'a>(entries: &Mapping<'a>) -> Mapping<'a> {
-    let mut merged = Mapping::new();
-    for (key, node) in entries {
-        match (key.as_str(), node) {
-            (Some("<<"), Yaml::Mapping(base)) => merged.extend(merge(base)),
-            (Some("<<"), Yaml::Sequence(bases)) => merged.extend(bases.iter().rev().filter_map(Yaml::as_mapping).flat_map(merge)),
-            _ => merged.extend([(key.clone(), node.clone())]),
-        }
-    }
-    merged
 }
 
 /// Whether the key has no effect here, or none in the newest etcd.
@@ -214,15 +208,15 @@ fn suggest(key: &str) -> Option<&'static str> {
     by_flag(name).or_else(longer).or_else(|| nearest(&key, keys().chain(sections))).or_else(similar_flag)
 }
 
-fn is_empty(node: &Yaml<'_>) -> bool {
-    scalar(node).is_some_and(|text| text.is_empty()) || node.as_sequence().is_some_and(Vec::is_empty)
+fn is_empty(node: &Node) -> bool {
+    node.text() == Some("") || matches!(node, Node::Sequence(items) if items.is_empty())
 }
 
 /// Whether the value requests nothing, like those in a file that lists every key.
-fn is_unset(node: &Yaml<'_>) -> bool {
+fn is_unset(node: &Node) -> bool {
     match node {
-        Yaml::Mapping(entries) => entries.values().all(is_unset),
-        _ => is_empty(node) || scalar(node).is_some_and(|text| is_one_of(&text, &["false", "no", "off", "0"])),
+        Node::Mapping(entries) => entries.iter().all(|(_, node)| is_unset(node)),
+        _ => is_empty(node) || node.text().is_some_and(|text| is_one_of(text, &["false", "no", "off", "0"])),
     }
 }
 
@@ -237,16 +231,4 @@ fn find(key: &str) -> Option<&'static Flag> {
 fn is_section(key: &str) -> bool {
     let prefix = format!("{}.", key.to_lowercase());
     flags::all().any(|flag| flag.key.is_some_and(|known| known.to_lowercase().starts_with(&prefix)))
-}
-
-fn scalar(node: &Yaml<'_>) -> Option<String> {
-    match node {
-        Yaml::Value(Scalar::Boolean(value)) => Some(value.to_string()),
-        Yaml::Value(Scalar::Integer(value)) => Some(value.to_string()),
-        Yaml::Value(Scalar::FloatingPoint(value)) => Some(value.to_string()),
-        Yaml::Value(Scalar::String(value)) => Some(value.to_string()),
-        Yaml::Value(Scalar::Null) => Some(String::new()),
-        Yaml::Tagged(_, inner) => scalar(inner),
-        _ => None,
-    }
 }

@@ -10,7 +10,7 @@ use cli::signals::Signals;
 use etcd_wire::url::{Address, Url};
 use proxy::{Proxy, connect};
 use resolver::{Resolver, local_addresses, split_host_port};
-use runtime::process_usage::raise_open_files_max;
+use runtime::open_files::raise_open_files_max;
 use runtime::srv::{self, Record};
 use std::io;
 use std::net::{SocketAddr, UdpSocket};

@@ -1,4 +1,6 @@
 //! Parses flag values as Go's flag package and etcd's flag types do.
+//!
+//! No library accepts exactly Go's syntax. For durations, `jiff` also accepts `5 s` and `1 hour`, but not `0` or `1.5h30m`.
 
 use etcd_wire::url::Url;
 

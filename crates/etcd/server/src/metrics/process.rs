@@ -5,7 +5,8 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use runtime::process_usage::{ProcessUsage, open_files, open_files_max};
+use runtime::open_files::{open_files, open_files_max};
+use runtime::process_usage::ProcessUsage;
 use std::fmt;
 
 #[derive(Debug)]

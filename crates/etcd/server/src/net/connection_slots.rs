@@ -5,7 +5,7 @@
 //! connections to its peer port, and lets excess connections wait silently.)
 
 use runtime::descriptors::ClientDescriptors;
-use runtime::process_usage::raise_open_files_max;
+use runtime::open_files::raise_open_files_max;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;

@@ -77,7 +77,7 @@ impl<'a> ShellVariables<'a> {
 
     /// Applies the assignments in a script.
     pub(super) fn read(&mut self, path: &Path, text: &str) -> Result<(), ConfigError> {
-        let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+        let text = text.replace("\r\n", "\n");
         let mut parser = ShellVariableParser {
             script: self,
             path,

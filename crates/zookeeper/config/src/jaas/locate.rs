@@ -8,6 +8,7 @@ use super::super::error::ConfigError;
 use super::super::properties::load;
 use super::super::system_properties::SystemProperties;
 use super::PROPERTY;
+use percent_encoding::percent_decode_str;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
@@ -89,17 +90,7 @@ fn resolve(name: &str, location: &str, system: &SystemProperties) -> Result<Path
         ("http" | "https" | "ftp" | "jar", _) => return Err(not_local()),
         _ => return Ok(location.into()),
     };
+    let decoded = PathBuf::from(OsString::from_vec(percent_decode_str(path).collect()));
     // The JDK falls back to the undecoded path.
-    Ok(percent_decode(path).filter(|path| path.exists()).unwrap_or_else(|| path.into()))
-}
-
-fn percent_decode(path: &str) -> Option<PathBuf> {
-    let mut parts = path.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend(rest.bytes());
-    }
-    Some(OsString::from_vec(bytes).into())
+    Ok(if decoded.exists() { decoded } else { path.into() })
 }

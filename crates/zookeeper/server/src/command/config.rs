@@ -35,7 +35,7 @@ const PURGE_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Validates `values` and builds the server configuration.
 pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) -> Result<Config, ConfigError> {
     if !values.is_set("dataDir") {
-        return Err(ConfigError::Validation("dataDir is not set: set it to the server's data directory".to_owned()));
+        return Err(values.missing("dataDir", "set it to the server's data directory"));
     }
     let mut config = Config::new(values.text("dataDir"));
     if values.is_set("dataLogDir") {
@@ -186,9 +186,7 @@ fn member_id(values: &ConfiguredValues, id: Option<u64>, ensemble: &Ensemble, co
 
     for limit in ["initLimit", "syncLimit"] {
         if !values.is_set(limit) {
-            return Err(ConfigError::Validation(format!(
-                "{limit} is not set: specify a positive number of ticks (typically initLimit=10 and syncLimit=5)"
-            )));
+            return Err(values.missing(limit, "specify a positive number of ticks (typically initLimit=10 and syncLimit=5)"));
         }
     }
 

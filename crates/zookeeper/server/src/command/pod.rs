@@ -48,7 +48,7 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
     }
 
     if !values.is_set("dataDir") {
-        return Err(ConfigError::Validation("dataDir is not set: set it to a directory on the pod's volume".to_owned()));
+        return Err(values.missing("dataDir", "set it to a directory on the pod's volume"));
     }
     let data_dir = Path::new(values.text("dataDir"));
     write_id(data_dir, id(ordinal))?;

@@ -8,6 +8,7 @@ use super::keys::{self, BUILT_IN_PROVIDERS, JavaKeyLookup, KeySupport, ZooCfgKey
 use super::properties::{self, Property};
 use super::system_properties::SystemProperties;
 use super::value::{ValueKind, parse_bool, parse_integer};
+use cli::nearest::nearest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -37,6 +38,8 @@ pub(super) struct ConfiguredValues {
     rejected: Vec<(&'static str, LocatedValue, &'static str)>,
     /// The keys and flags that Java would not read, but that look like security settings.
     unread: Vec<unknown::UnreadSetting>,
+    /// The keys of the file that are not in the table, with their lines.
+    unknown_keys: Vec<(String, usize)>,
     /// User names by `superUser.N` key.
     super_users: BTreeMap<String, String>,
     /// The system properties that Java's server would have.
@@ -101,6 +104,7 @@ impl ConfiguredValues {
                 self.system_properties.define(format!("zookeeper.{name}"), Ok(value.clone()));
             }
             let Some(key) = key else {
+                self.unknown_keys.push((name.clone(), line));
                 self.record_unread(unknown::unknown_key(LocatedValue { key: name, value, location }));
                 continue;
             };
@@ -212,6 +216,17 @@ impl ConfiguredValues {
         }
     }
 
+    /// Builds the error for a required key that is not set. Names an unknown key that resembles it, or else gives `advice`.
+    pub(super) fn missing(&self, name: &'static str, advice: &str) -> ConfigError {
+        let lowercase = name.to_ascii_lowercase();
+        let resembles = |key: &str| nearest(&key.to_ascii_lowercase(), [lowercase.as_str()].into_iter()).is_some();
+        let Some((key, line)) = self.unknown_keys.iter().find(|(key, _)| resembles(key)) else {
+            return ConfigError::Validation(format!("{name} is not set: {advice}"));
+        };
+        let cause = if key.eq_ignore_ascii_case(name) { "; keys are case-sensitive" } else { no_break_space_advice(key) };
+        self.error_at(*line, format!("{name} is not set: correct the unknown key {}{cause}", key.escape_debug()))
+    }
+
     /// Whether the key is set to a non-empty value.
     pub(super) fn is_set(&self, name: &'static str) -> bool {
         self.values.get(name).is_some_and(|entry| !entry.value.is_empty())
@@ -279,7 +294,7 @@ impl LocatedValue {
         }
         Err(ConfigError::InvalidSetting {
             location: self.location.clone(),
-            message: format!("{} must be {expected}", self.redacted()),
+            message: format!("{} must be {expected}{}", self.redacted(), no_break_space_advice(&self.value)),
         })
     }
 
@@ -298,6 +313,12 @@ impl LocatedValue {
     fn redacted(&self) -> String {
         redacted(&self.key, &self.value)
     }
+}
+
+/// The end of an error message about a key or value. Empty unless `text` has a no-break space.
+fn no_break_space_advice(text: &str) -> &'static str {
+    // Its UTF-8 form is read as ISO 8859-1, and trimming may leave only the first character.
+    if text.contains('\u{a0}') || text.ends_with('\u{c2}') { "; remove the no-break space (U+00A0)" } else { "" }
 }
 
 /// Formats a setting as `KEY=VALUE`, without the value if the key's name suggests a secret.

@@ -165,6 +165,21 @@ fn errors_report_problem_and_line() {
 }
 
 #[test]
+fn errors_name_a_misspelled_key_or_a_no_break_space() {
+    let dir = ConfigDir::new(None);
+    for (text, expected) in [
+        ("DATADIR=/d", "line 1: dataDir is not set: correct the unknown key DATADIR; keys are case-sensitive"),
+        ("dataDir\u{a0}=/d", "; remove the no-break space (U+00A0)"),
+        ("tickTime=\u{a0}2000", "; remove the no-break space (U+00A0)"),
+        ("unrelated=1", "dataDir is not set: set it to the server's data directory"),
+    ] {
+        fs::write(dir.path("zoo.cfg"), text).expect("write zoo.cfg");
+        let error = dir.read_file("").unwrap_err().to_string();
+        assert!(error.ends_with(expected), "{text}: {error}");
+    }
+}
+
+#[test]
 fn unsafe_unsupported_keys_are_rejected() {
     for lines in [
         "ssl.ocsp=true\nsecureClientPort=0",

@@ -4,7 +4,7 @@ use crate::clients::Clients;
 use crate::login::Login;
 use crate::metrics::{GaugeNumber, Gauges, MetricsInput, QuotaGauges};
 use crate::replica_state::Mode;
-use runtime::process_usage::open_files;
+use runtime::open_files::open_files;
 use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 use zookeeper_member::PacketSizes;

@@ -1,6 +1,7 @@
 //! Process metrics, as Java's Prometheus provider reports them (io.prometheus.client.hotspot.StandardExports).
 
-use runtime::process_usage::{ProcessUsage, open_files, open_files_max};
+use runtime::open_files::{open_files, open_files_max};
+use runtime::process_usage::ProcessUsage;
 
 /// Renders the process metrics in the Prometheus text format.
 pub(crate) fn process() -> String {

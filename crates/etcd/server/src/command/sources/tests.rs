@@ -276,3 +276,22 @@ fn file_needs_no_more_whitespace_than_in_etcd() {
         assert!(parse_file(unclosed).is_err(), "{unclosed}");
     }
 }
+
+#[test]
+fn file_syntax_errors_name_the_offending_character() {
+    for (text, expected) in [
+        ("name:\u{a0}m1\ndata-dir: d\n", "line 1 has a no-break space"),
+        ("# a\u{a0}b\nname:\u{a0}m1\n", "line 2 has a no-break space"),
+        ("# für\npeer-transport-security:\n\tauto-tls: true\n", "replace the tab in line 3"),
+        ("```yaml\nname: m1\n```\n", "remove the ` in line 1"),
+    ] {
+        let message = parse_file(text).expect_err(text).to_string();
+        assert!(message.contains(expected), "{text}: {message}");
+    }
+}
+
+#[test]
+fn first_merged_mapping_wins() {
+    let values = parse_file("<<: [{name: a}, {name: b, data-dir: d}]\n").unwrap();
+    assert_eq!((values.text("name"), values.text("data-dir")), ("a", "d"));
+}
