@@ -1,4 +1,5 @@
-//! Puts the bucket's name into the path of a request, or into its host name.
+//! Puts the bucket's name into the path of a request, or into its host name. The S3 library does the latter only for AWS's
+//! ordinary endpoints, and does not read the AWS CLI's `addressing_style`.
 
 use super::endpoints;
 use super::variables::Variables;

@@ -1,4 +1,5 @@
-//! Connections to S3, direct or through a proxy, on the TLS library and the trusted CAs that the rest of Quorate uses.
+//! Connections to S3, direct or through a proxy, with the resolver, the TLS library and the trusted CAs that the rest of Quorate
+//! uses. The S3 library's own connections would add rustls, and would not count the bytes that they transfer.
 
 use super::progress::ByteCount;
 use super::proxy::{Proxies, is_https};

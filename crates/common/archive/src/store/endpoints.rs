@@ -1,4 +1,5 @@
-//! The addresses of S3, STS and the instance metadata service, as the AWS SDKs select them.
+//! The addresses of S3, STS and the instance metadata service, as the AWS SDKs select them. The S3 library knows
+//! neither the other partitions nor the FIPS and dual-stack endpoints.
 
 use super::variables::Variables;
 use crate::Result;

@@ -1,8 +1,11 @@
 //! The failure of one request to S3 or to a credential server, and whether a retry may succeed.
+//!
+//! Elements are found by a text search, because an error's body need not be well-formed XML: it may come from a proxy.
 
 use http::response::Parts;
 use http::{HeaderMap, StatusCode, Uri};
 use percent_encoding::percent_decode_str;
+use quick_xml::escape::unescape;
 use std::error::Error;
 
 /// Transient errors of S3, KMS and STS that may come with a status of 4xx.
@@ -96,7 +99,10 @@ impl Failure {
             _ => Kind::Permanent,
         };
 
-        let clean = |text: &str| printable(&secrets.iter().fold(unescape(text), |text, secret| redact(&text, secret)));
+        let clean = |text: &str| {
+            let text = unescape(text).unwrap_or(text.into()).into_owned();
+            printable(&secrets.iter().fold(text, |text, secret| redact(&text, secret)))
+        };
         let mut parts = vec![head.status.to_string()];
         parts.extend([code, explanation].into_iter().flatten().map(clean));
         let mut message = parts.join(": ");
@@ -152,12 +158,6 @@ pub(super) fn printable(text: &str) -> String {
     text.chars().take(TEXT_CHARS_MAX).map(|it| if it.is_control() { ' ' } else { it }).collect()
 }
 
-fn unescape(text: &str) -> String {
-    let entities =
-        [("&quot;", "\""), ("&#34;", "\""), ("&apos;", "'"), ("&#39;", "'"), ("&lt;", "<"), ("&gt;", ">"), ("&amp;", "&")];
-    entities.into_iter().fold(text.to_owned(), |text, (entity, character)| text.replace(entity, character))
-}
-
 fn redact(text: &str, secret: &str) -> String {
     let mut redacted = text.to_owned();
     for (start, _) in text.rmatch_indices(secret).filter(|_| !secret.is_empty()) {
@@ -205,6 +205,14 @@ mod tests {
         let mut head = head(404);
         head.headers.insert("x-amz-delete-marker", "true".parse().unwrap());
         assert_eq!(Failure::from_response(&head, "not found", &[]).kind, Kind::Missing);
+    }
+
+    #[test]
+    fn character_references_are_resolved_unless_the_text_is_malformed() {
+        for (text, expected) in [("&#34;a&#34;&#xA;&amp;lt;", "\"a\" &lt;"), ("a & b", "a & b")] {
+            let failure = Failure::from_response(&head(400), &format!("<Message>{text}</Message>"), &[]);
+            assert_eq!(failure.message, format!("400 Bad Request: {expected}"));
+        }
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! The S3 library's HTTP client. It turns an error response into a [`Failure`], because the library's errors hide the status,
 //! the code and the headers, and quote the whole body.
+//!
+//! The library's default client, reqwest, hides its connections. Timeouts by [`Progress`] need their byte counts and a socket
+//! option; with reqwest's timeouts, a slow upload would fail like a stalled one.
 
 use super::clock::ServerClock;
 use super::connector::Connector;

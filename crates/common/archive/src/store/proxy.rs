@@ -1,10 +1,13 @@
 //! Selects the HTTP proxy for a request from the environment variables.
+//!
+//! hyper-util's matcher applies `NO_PROXY`, but does not read the variables: it prefers the uppercase names, and it treats an
+//! invalid proxy as none, so the backup would bypass the proxy without an error.
 
 use crate::Result;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{HeaderValue, Uri};
+use hyper_util::client::proxy::matcher::Matcher;
 use percent_encoding::percent_decode_str;
-use std::net::IpAddr;
 
 /// An invalid variable is an error only for the requests that it applies to.
 #[derive(Default, Debug)]
@@ -28,10 +31,21 @@ impl Proxies {
 
     pub(super) fn select(&self, target: &Uri) -> Result<Option<Proxy>> {
         let (proxy, default_port) = if is_https(target) { (&self.https, 443) } else { (&self.http, 80) };
-        let host = target.host().unwrap_or_default().trim_matches(['[', ']']).to_ascii_lowercase();
-        let port = target.port_u16().unwrap_or(default_port);
-        let is_exempt = self.exceptions.split([',', ' ']).any(|exception| covers(exception, &host, port));
-        if is_exempt { Ok(None) } else { proxy.clone().transpose() }
+        if self.is_exempt(target, default_port) { Ok(None) } else { proxy.clone().transpose() }
+    }
+
+    /// An entry of `NO_PROXY` is `*`, a CIDR block, or an address or a domain with an optional port.
+    fn is_exempt(&self, target: &Uri, default_port: u16) -> bool {
+        // The matcher accepts no spaces as separators, ports, brackets or `*.domain`, and its `*` covers no address.
+        let port = format!(":{}", target.port_u16().unwrap_or(default_port));
+        let mut patterns = Vec::new();
+        for entry in self.exceptions.split([',', ' ']) {
+            match entry.strip_suffix(&port).unwrap_or(entry).trim_matches(['[', ']']) {
+                "*" => return true,
+                pattern => patterns.push(pattern.trim_start_matches(['*', '.'])),
+            }
+        }
+        Matcher::builder().all("placeholder").no(patterns.join(",")).build().intercept(target).is_none()
     }
 
     /// Lowercase names take precedence, as in curl and the AWS CLI.
@@ -41,7 +55,7 @@ impl Proxies {
         Proxies {
             http: proxy(["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"]),
             https: proxy(["https_proxy", "HTTPS_PROXY", "all_proxy", "ALL_PROXY"]),
-            exceptions: variable("no_proxy").or_else(|| variable("NO_PROXY")).unwrap_or_default().to_ascii_lowercase(),
+            exceptions: variable("no_proxy").or_else(|| variable("NO_PROXY")).unwrap_or_default(),
         }
     }
 }
@@ -81,26 +95,6 @@ fn basic_authorization(credentials: &str) -> HeaderValue {
     value
 }
 
-/// An entry of `NO_PROXY` is `*`, a CIDR block, or an address or a domain with an optional port.
-fn covers(exception: &str, host: &str, port: u16) -> bool {
-    let pattern = exception.strip_suffix(&format!(":{port}")).unwrap_or(exception).trim_matches(['[', ']']);
-    if pattern == "*" {
-        return true;
-    }
-    let Ok(address) = host.parse::<IpAddr>() else {
-        let domain = pattern.trim_start_matches(['*', '.']);
-        return !domain.is_empty() && host.strip_suffix(domain).is_some_and(|rest| rest.is_empty() || rest.ends_with('.'));
-    };
-
-    let Some((network, bits)) = pattern.split_once('/') else { return pattern.parse::<IpAddr>() == Ok(address) };
-    let common_bits = match (network.parse::<IpAddr>(), address) {
-        (Ok(IpAddr::V4(network)), IpAddr::V4(address)) => (network.to_bits() ^ address.to_bits()).leading_zeros(),
-        (Ok(IpAddr::V6(network)), IpAddr::V6(address)) => (network.to_bits() ^ address.to_bits()).leading_zeros(),
-        _ => return false,
-    };
-    bits.parse::<u32>().is_ok_and(|bits| bits <= common_bits)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -126,6 +120,18 @@ mod tests {
         for host in ["data.test", "b.test", "11.0.0.1", "[::2]"] {
             assert!(select(&variables, &format!("http://{host}")).unwrap().is_some(), "{host}");
         }
+    }
+
+    #[test]
+    fn exceptions_may_have_spaces_wildcards_brackets_and_default_ports() {
+        let variables = [("ALL_PROXY", "proxy"), ("NO_PROXY", "*.a.test b.test:443 [::1]:9000")];
+        for target in ["http://S3.a.test", "https://b.test", "http://[::1]:9000"] {
+            assert_eq!(select(&variables, target), Ok(None), "{target}");
+        }
+        for target in ["http://b.test", "http://[::1]"] {
+            assert!(select(&variables, target).unwrap().is_some(), "{target}");
+        }
+        assert_eq!(select(&[("ALL_PROXY", "proxy"), ("NO_PROXY", "*")], "http://10.1.2.3"), Ok(None));
     }
 
     #[test]

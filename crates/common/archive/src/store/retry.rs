@@ -1,4 +1,7 @@
 //! Retries of S3 requests, with exponential backoff and jitter.
+//!
+//! The S3 library's retries are off. They repeat a single request, but a conditional write must read and compare again. They also
+//! count the whole time of a slow transfer against their timeout, and wait as long for a wrong address as for an outage.
 
 use super::failure::{Failure, Kind};
 use super::progress::STALL_TIMEOUT;

@@ -1,4 +1,5 @@
-//! Gives the S3 client OpenSSL's hash functions, to sign its requests.
+//! Gives the S3 client OpenSSL's hash functions, to sign its requests. The library computes the signatures; its own hash functions
+//! would add a second cryptography library, aws-lc or ring.
 
 use object_store::client::{CryptoProvider, DigestAlgorithm, DigestContext, HmacContext, Signer, SigningAlgorithm};
 use object_store::{Error, Result};
