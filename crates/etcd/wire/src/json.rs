@@ -1,6 +1,7 @@
 //! JSON used by peers, log entries and HTTP endpoints, with Go's key order and escaping.
 
 use crate::{Malformed, version};
+use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// A member, as it appears in `/members` and in the context of a membership change.
@@ -173,30 +174,7 @@ pub fn from_slice<'a, T: Deserialize<'a>>(expected: &'static str, text: &'a [u8]
 
 /// Formats a Unix time like Go: in UTC, without trailing zeros in the fraction.
 pub fn rfc3339(unix_time: core::time::Duration) -> String {
-    let (days, second) = (unix_time.as_secs() / 86_400, unix_time.as_secs() % 86_400);
-    let (year, month, day) = date(days);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    let mut text = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
-    if unix_time.subsec_nanos() != 0 {
-        text.push_str(format!(".{:09}", unix_time.subsec_nanos()).trim_end_matches('0'));
-    }
-    text.push('Z');
-    text
-}
-
-/// Converts days since 1970-01-01 to a Gregorian date.
-fn date(days: u64) -> (u64, u64, u64) {
-    // Years that begin in March have their leap day at the end; 400 of them always have 146,097 days.
-    const ERA: u64 = 146_097;
-    let days = days + 719_468; // since 0000-03-01
-    let (era, day_of_era) = (days / ERA, days % ERA);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / (ERA - 1)) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 { month_from_march + 3 } else { month_from_march - 9 };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    (year, month, day)
+    Timestamp::UNIX_EPOCH.checked_add(unix_time).unwrap_or(Timestamp::MAX).to_string()
 }
 
 fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {

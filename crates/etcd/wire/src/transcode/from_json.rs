@@ -172,11 +172,12 @@ impl<'de> Visitor<'de> for FieldVisitor {
                 Ok(bytes) => Ok(self.bytes(&bytes)),
                 Err(error) => Err(E::custom(format_args!("invalid base64 in {}: {error}", self.field.name))),
             },
-            Some(FieldType::Enum(index)) => match variants(index).iter().find(|(name, _)| *name == text) {
+            Some(FieldType::Enum(index)) => match variants(index).iter().find(|(name, _)| name == text) {
                 Some(&(_, number)) => self.integer(number.into(), unexpected),
                 None => {
-                    let names: Vec<_> = variants(index).iter().map(|(name, _)| *name).collect();
-                    let (field, names) = (self.field.name, names.join(", "));
+                    let names: Vec<_> = variants(index).iter().map(|(name, _)| name.as_str()).collect();
+                    let names = names.join(", ");
+                    let field = &self.field.name;
                     Err(E::custom(format_args!("unknown value \"{text:.64}\" for enum {field}, expected one of {names}")))
                 }
             },

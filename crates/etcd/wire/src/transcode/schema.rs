@@ -1,8 +1,10 @@
-//! The schema of messages and methods, read from the descriptors of the .proto files. The numbers here are those of protobuf's
-//! `descriptor.proto`.
+//! The schema of messages and methods: the descriptors of the .proto files, with their type names resolved.
 
-use super::wire::{self, Value};
 use crate::pb::DESCRIPTORS;
+use prost::Message;
+use prost_types::field_descriptor_proto::{Label, Type};
+use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet, MethodDescriptorProto};
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 /// The descriptor of a message type.
@@ -28,13 +30,13 @@ pub struct MethodDescriptor {
 
 #[derive(Debug)]
 pub(super) struct Field {
-    pub(super) name: &'static str,
-    pub(super) json_name: &'static str,
+    pub(super) name: String,
+    pub(super) json_name: String,
     pub(super) number: u32,
     pub(super) kind: FieldType,
     pub(super) is_repeated: bool,
     /// The name of the enclosing oneof.
-    pub(super) oneof: Option<&'static str>,
+    pub(super) oneof: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -51,31 +53,41 @@ pub(super) enum FieldType {
 }
 
 /// The names and numbers of an enum.
-pub(super) type EnumVariants = Vec<(&'static str, i32)>;
+pub(super) type EnumVariants = Vec<(String, i32)>;
 
 struct Schema {
     messages: Vec<MessageType>,
     enums: Vec<EnumVariants>,
+    methods_by_path: BTreeMap<String, MethodDescriptorProto>,
 }
 
-/// Encoded descriptors with their fully qualified names.
-type EncodedDescriptorsByName = Vec<(String, &'static [u8])>;
+/// The declared types with their fully qualified names, in the order of the schema.
+#[derive(Default)]
+struct Declarations<'a> {
+    messages: Vec<(String, &'a DescriptorProto)>,
+    enums: Vec<(String, &'a EnumDescriptorProto)>,
+}
 
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
-    let (mut messages, mut enums) = (EncodedDescriptorsByName::new(), EncodedDescriptorsByName::new());
-    for file in bytes_fields(DESCRIPTORS, 1) {
-        collect_types(string_field(file, 2), file, [4, 5], &mut messages, &mut enums);
+    let files = FileDescriptorSet::decode(DESCRIPTORS).expect("the generated descriptors are valid").file;
+    let mut declarations = Declarations::default();
+    let mut methods_by_path = BTreeMap::new();
+    for file in &files {
+        declarations.add(file.package(), &file.message_type, &file.enum_type);
+        for service in &file.service {
+            for method in &service.method {
+                methods_by_path.insert(format!("{}.{}/{}", file.package(), service.name(), method.name()), method.clone());
+            }
+        }
     }
-    let variants = |descriptor| {
-        bytes_fields(descriptor, 2).map(|value| (string_field(value, 1), number(value, 2).unwrap_or(0) as i32)).collect()
-    };
-    Schema {
-        messages: messages
-            .iter()
-            .map(|(name, descriptor)| MessageType { name: name.clone(), fields: fields(descriptor, &messages, &enums) })
-            .collect(),
-        enums: enums.iter().map(|(_, descriptor)| variants(descriptor)).collect(),
-    }
+
+    let messages = declarations.messages.iter().map(|(name, message)| declarations.message_type(name, message)).collect();
+    let enums = declarations
+        .enums
+        .iter()
+        .map(|(_, kind)| kind.value.iter().map(|value| (value.name().to_owned(), value.number())).collect())
+        .collect();
+    Schema { messages, enums, methods_by_path }
 });
 
 impl MessageType {
@@ -97,18 +109,12 @@ impl MessageType {
 impl MethodDescriptor {
     /// Looks up a method by its path, such as `etcdserverpb.KV/Put`.
     pub fn by_path(path: &str) -> Option<MethodDescriptor> {
-        let (service, name) = path.split_once('/')?;
-        let (package, service) = service.rsplit_once('.')?;
-        let files = bytes_fields(DESCRIPTORS, 1).filter(|file| string_field(file, 2) == package);
-        let service = files.flat_map(|file| bytes_fields(file, 6)).find(|found| string_field(found, 1) == service)?;
-        let method = bytes_fields(service, 2).find(|found| string_field(found, 1) == name)?;
-        let message = |field| MessageType::by_name(string_field(method, field).trim_start_matches('.'));
-        let is_set = |field| number(method, field) == Some(1);
+        let method = SCHEMA.methods_by_path.get(path)?;
         Some(MethodDescriptor {
-            input: message(2)?,
-            output: message(3)?,
-            is_client_streaming: is_set(5),
-            is_server_streaming: is_set(6),
+            input: MessageType::by_name(method.input_type().trim_start_matches('.'))?,
+            output: MessageType::by_name(method.output_type().trim_start_matches('.'))?,
+            is_client_streaming: method.client_streaming(),
+            is_server_streaming: method.server_streaming(),
         })
     }
 }
@@ -117,65 +123,46 @@ pub(super) fn variants(index: usize) -> &'static EnumVariants {
     &SCHEMA.enums[index]
 }
 
-/// Collects the messages and enums declared in a file or message. `field_numbers` identifies the descriptor fields that hold
-/// them.
-fn collect_types(
-    scope: &str,
-    parent: &'static [u8],
-    field_numbers: [u32; 2],
-    messages: &mut EncodedDescriptorsByName,
-    enums: &mut EncodedDescriptorsByName,
-) {
-    for message in bytes_fields(parent, field_numbers[0]) {
-        let name = format!("{scope}.{}", string_field(message, 1));
-        collect_types(&name, message, [3, 4], messages, enums);
-        messages.push((name, message));
+impl<'a> Declarations<'a> {
+    fn add(&mut self, scope: &str, messages: &'a [DescriptorProto], enums: &'a [EnumDescriptorProto]) {
+        for message in messages {
+            let name = format!("{scope}.{}", message.name());
+            self.add(&name, &message.nested_type, &message.enum_type);
+            self.messages.push((name, message));
+        }
+        self.enums.extend(enums.iter().map(|kind| (format!("{scope}.{}", kind.name()), kind)));
     }
-    enums.extend(bytes_fields(parent, field_numbers[1]).map(|found| (format!("{scope}.{}", string_field(found, 1)), found)));
-}
 
-fn fields(message: &'static [u8], messages: &EncodedDescriptorsByName, enums: &EncodedDescriptorsByName) -> Vec<Field> {
-    const REPEATED: u64 = 3;
-    let mut fields: Vec<Field> = Vec::new();
-    for field in bytes_fields(message, 2) {
-        let type_name = string_field(field, 6).trim_start_matches('.');
-        let index = |descriptors: &EncodedDescriptorsByName| {
-            descriptors.iter().position(|(name, _)| name == type_name).expect("the type is defined in the .proto files")
-        };
-        let kind = match number(field, 5) {
-            Some(3) => FieldType::Int64,
-            Some(4) => FieldType::Uint64,
-            Some(8) => FieldType::Bool,
-            Some(9) => FieldType::Text,
-            Some(11) => FieldType::Message(index(messages)),
-            Some(12) => FieldType::Bytes,
-            Some(13) => FieldType::Uint32,
-            Some(14) => FieldType::Enum(index(enums)),
+    fn message_type(&self, name: &str, message: &DescriptorProto) -> MessageType {
+        let mut fields: Vec<Field> = message.field.iter().map(|field| self.field(message, field)).collect();
+        fields.sort_by_key(|field| field.number);
+        MessageType { name: name.to_owned(), fields }
+    }
+
+    fn field(&self, message: &DescriptorProto, field: &FieldDescriptorProto) -> Field {
+        let kind = match field.r#type() {
+            Type::Bool => FieldType::Bool,
+            Type::Int64 => FieldType::Int64,
+            Type::Uint32 => FieldType::Uint32,
+            Type::Uint64 => FieldType::Uint64,
+            Type::String => FieldType::Text,
+            Type::Bytes => FieldType::Bytes,
+            Type::Enum => FieldType::Enum(type_index(&self.enums, field)),
+            Type::Message => FieldType::Message(type_index(&self.messages, field)),
             other => unreachable!("etcd's messages do not use field type {other:?}"),
         };
-        let field = Field {
-            name: string_field(field, 1),
-            json_name: string_field(field, 10),
-            number: number(field, 3).unwrap_or(0) as u32,
+        Field {
+            name: field.name().to_owned(),
+            json_name: field.json_name().to_owned(),
+            number: field.number() as u32,
             kind,
-            is_repeated: number(field, 4) == Some(REPEATED),
-            oneof: number(field, 9)
-                .and_then(|index| bytes_fields(message, 8).nth(index as usize))
-                .map(|group| string_field(group, 1)),
-        };
-        fields.insert(fields.partition_point(|other| other.number < field.number), field);
+            is_repeated: field.label() == Label::Repeated,
+            oneof: field.oneof_index.map(|index| message.oneof_decl[index as usize].name().to_owned()),
+        }
     }
-    fields
 }
 
-fn bytes_fields(descriptor: &'static [u8], field: u32) -> impl Iterator<Item = &'static [u8]> {
-    wire::values(descriptor, field).filter_map(|value| if let Value::Bytes(bytes) = value { Some(bytes) } else { None })
-}
-
-fn string_field(descriptor: &'static [u8], field: u32) -> &'static str {
-    bytes_fields(descriptor, field).next().and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or_default()
-}
-
-fn number(descriptor: &[u8], field: u32) -> Option<u64> {
-    wire::values(descriptor, field).find_map(|value| if let Value::Number(number) = value { Some(number) } else { None })
+fn type_index<T>(types: &[(String, T)], field: &FieldDescriptorProto) -> usize {
+    let type_name = field.type_name().trim_start_matches('.');
+    types.iter().position(|(name, _)| name == type_name).expect("the type is defined in the .proto files")
 }

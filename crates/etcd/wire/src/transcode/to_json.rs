@@ -43,11 +43,11 @@ impl Writer {
                 continue;
             }
             self.separate();
-            let group = field.oneof.filter(|_| self.form == JsonForm::Etcdctl);
+            let group = if self.form == JsonForm::Etcdctl { field.oneof.as_deref() } else { None };
             if let Some(group) = group {
                 write!(self.text, "\"{}{}\":{{", group[..1].to_uppercase(), &group[1..]).ok()?;
             }
-            self.text.extend(["\"", field.name, "\":"]);
+            self.text.extend(["\"", field.name.as_str(), "\":"]);
             if field.is_repeated {
                 self.text.push('[');
                 values.try_for_each(|value| self.items(field, value))?;
@@ -86,7 +86,7 @@ impl Writer {
             (FieldType::Uint64, Value::Number(number)) => write!(self.text, "{quote}{number}{quote}").ok()?,
             (FieldType::Enum(index), Value::Number(number)) => {
                 match variants(index).iter().find(|(_, known)| *known == number as i32) {
-                    Some((name, _)) if self.form == JsonForm::Gateway => self.text.extend(["\"", name, "\""]),
+                    Some((name, _)) if self.form == JsonForm::Gateway => self.text.extend(["\"", name.as_str(), "\""]),
                     _ => write!(self.text, "{}", number as i32).ok()?,
                 }
             }

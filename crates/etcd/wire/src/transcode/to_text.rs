@@ -30,7 +30,8 @@ fn write_fields(text: &mut String, kind: &MessageType, mut rest: &[u8], depth: u
     while !rest.is_empty() {
         let (number, value) = wire::next(&mut rest).filter(|_| text.len() < TEXT_BYTES_MAX && depth < DEPTH_MAX)?;
         let Some(field) = kind.fields.iter().find(|field| field.number == number) else { continue };
-        let (name, space) = (field.name, if text.is_empty() || text.ends_with('<') { "" } else { " " });
+        let name = field.name.as_str();
+        let space = if text.is_empty() || text.ends_with('<') { "" } else { " " };
         match (field.kind, value) {
             (FieldType::Message(index), Value::Bytes(bytes)) => {
                 write!(text, "{space}{name}:<").ok()?;
@@ -47,7 +48,7 @@ fn write_fields(text: &mut String, kind: &MessageType, mut rest: &[u8], depth: u
             (FieldType::Bool, Value::Number(number)) => write!(text, "{space}{name}:{}", number != 0),
             (FieldType::Enum(index), Value::Number(number)) => {
                 let variant = variants(index).iter().find(|(_, known)| *known == number as i32);
-                write!(text, "{space}{name}:{}", variant.map_or("UNKNOWN", |(variant, _)| variant))
+                write!(text, "{space}{name}:{}", variant.map_or("UNKNOWN", |(variant, _)| variant.as_str()))
             }
             // etcdctl prints the ids of members and leases in hexadecimal.
             (_, Value::Number(number)) if name.ends_with("ID") => write!(text, "{space}{name}:{number:x}"),
