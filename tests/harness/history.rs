@@ -4,6 +4,7 @@ pub mod keyspace;
 pub mod register;
 
 use super::report::{Finding, Outcome, Report};
+use checker::real_time_violations;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
@@ -90,19 +91,14 @@ impl History {
 /// An operation that starts after another has ended must not precede it in the order of versions.
 fn order_violations(operations: &[Operation]) -> Vec<String> {
     let mut by_version: Vec<&Operation> = operations.iter().collect();
-    // A write precedes the reads of its version. Of two writes with one version, the earlier must be met first below.
+    // A write precedes the reads of its version. Of two writes with one version, the earlier comes last, so that it is a violation.
     by_version.sort_by_key(|it| (it.version, !it.is_write, if it.is_write { u64::MAX - it.end } else { it.end }));
 
-    let mut violations = Vec::new();
-    let mut first_to_end: Option<&Operation> = None;
-    for operation in by_version.into_iter().rev() {
-        if let Some(earlier) = first_to_end.filter(|it| it.end < operation.start) {
-            let kind = if operation.is_write { "write" } else { "read" };
-            violations.push(format!("stale {kind}: {operation:?} after {earlier:?}"));
-        }
-        first_to_end = first_to_end.filter(|it| it.end < operation.end).or(Some(operation));
-    }
-    violations
+    let describe = |(operation, earlier): (&&Operation, &&Operation)| {
+        let kind = if operation.is_write { "write" } else { "read" };
+        format!("stale {kind}: {operation:?} after {earlier:?}")
+    };
+    real_time_violations(by_version.chunks(1), |operation| (operation.start, operation.end)).into_iter().map(describe).collect()
 }
 
 mod tests {

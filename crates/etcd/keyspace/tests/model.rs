@@ -1,4 +1,7 @@
 //! A deliberately simple reference keyspace that stores a full copy of all keys per revision.
+//!
+//! The keyspace and the simulator's model both keep a history per key. This model has none, so it cannot share a mistake in
+//! searching or compacting such a history.
 
 use bytes::Bytes;
 use keyspace::{

@@ -47,6 +47,7 @@ mod member_change;
 mod on_raft;
 mod on_zab;
 mod rare_state;
+mod real_time;
 mod rules;
 
 pub use checked_core::CheckedCore;
@@ -59,4 +60,5 @@ pub use member_change::MemberChange;
 pub use on_raft::{RaftCheckerState, RaftMemberCheckerState, RaftRules};
 pub use on_zab::{ZabCheckerState, ZabMemberCheckerState, ZabRules, may_lack_history};
 pub use rare_state::{Coverage, MemberStates, RareState, StateSet};
+pub use real_time::real_time_violations;
 pub use rules::Rules;

@@ -5,6 +5,7 @@
 //! order is consistent with real time. The checker's log supplies the outcome of writes that got no response.
 
 use crate::registers::{self, Change};
+use checker::real_time_violations;
 use consensus::{Instant, SmallMap};
 
 /// An operation with its timestamps, result and linearization point.
@@ -59,38 +60,17 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks real-time order: an operation invoked after another completed must take effect after it. Iterates backward, comparing
-/// each invocation with the earliest response among the operations that take effect later.
+/// Checks real-time order: an operation invoked after another completed must take effect after it.
 fn sweep(operations: &[ClientOperationRecord]) -> Result<(), String> {
-    // Reads at the same ordinal may take effect in any order, so each such group is compared only with later groups.
-    let mut earliest: Option<ClientOperationRecord> = None;
-    let mut group: Option<ClientOperationRecord> = None;
-    let mut current_effect = None;
-    for operation in operations.iter().rev() {
-        let effect = (operation.ordinal, operation.change.is_none());
-        if current_effect != Some(effect) {
-            earliest = first_completed(earliest, group.take());
-            current_effect = Some(effect);
-        }
-        if let Some(later) = earliest
-            && later.completed_at < operation.invoked_at
-        {
-            return Err(format!(
-                "operation {} took effect at {}, before operation {} at {}, but was invoked at {}, after the latter \
-                 completed at {}",
-                operation.op, operation.ordinal, later.op, later.ordinal, operation.invoked_at, later.completed_at
-            ));
-        }
-        group = first_completed(group, Some(*operation));
-    }
-    Ok(())
-}
-
-fn first_completed(one: Option<ClientOperationRecord>, other: Option<ClientOperationRecord>) -> Option<ClientOperationRecord> {
-    match (one, other) {
-        (Some(one), Some(other)) => Some(if other.completed_at < one.completed_at { other } else { one }),
-        (one, other) => one.or(other),
-    }
+    // Reads at the same ordinal may take effect in any order.
+    let effect = |operation: &ClientOperationRecord| (operation.ordinal, operation.change.is_none());
+    let groups = operations.chunk_by(|one, other| effect(one) == effect(other));
+    let violations = real_time_violations(groups, |operation| (operation.invoked_at, operation.completed_at));
+    let Some((operation, later)) = violations.first() else { return Ok(()) };
+    Err(format!(
+        "operation {} took effect at {}, before operation {} at {}, but was invoked at {}, after the latter completed at {}",
+        operation.op, operation.ordinal, later.op, later.ordinal, operation.invoked_at, later.completed_at
+    ))
 }
 
 #[cfg(test)]

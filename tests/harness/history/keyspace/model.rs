@@ -1,6 +1,8 @@
 //! Sequential model of the key-value store.
 //!
 //! Keys and values are integers. Each value is written at most once, so it identifies its writer.
+//!
+//! Unlike the other keyspace models, this one shares no type with the server, and is itself tested against Go etcd.
 
 use std::collections::BTreeMap;
 
