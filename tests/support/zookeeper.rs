@@ -4,6 +4,7 @@
 
 pub mod admin;
 pub mod client;
+pub mod connection;
 mod load;
 mod server;
 

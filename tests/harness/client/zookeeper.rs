@@ -2,49 +2,40 @@
 
 use super::{Ack, Connection, Contents, Failure};
 use crate::support::zookeeper::client::{PERSISTENT, acl, get, set};
-use bytes::{Bytes, BytesMut};
+use crate::support::zookeeper::connection::{self, new_session};
+use bytes::Bytes;
 use std::collections::BTreeSet;
-use std::io::{BufReader, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::ToSocketAddrs;
 use std::time::Duration;
 use znodes::{ErrorCode, OpResponse, QueryOp, WriteOp};
-use zookeeper_wire::client::{ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestWithHeader, decode};
+use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestWithHeader, decode};
 use zookeeper_wire::opcode;
 
 /// The number of reads in flight. They must fit into the socket's buffer, because the client reads no reply meanwhile.
 const PIPELINE_DEPTH: usize = 200;
+const SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct ZooKeeper {
     timeout: Duration,
     handshake: ConnectRequest,
-    stream: Option<BufReader<TcpStream>>,
+    stream: Option<connection::Connection>,
     /// The nodes that probably exist, so that most writes take one request.
     created: BTreeSet<String>,
 }
 
 impl ZooKeeper {
     pub fn new(timeout: Duration) -> ZooKeeper {
-        let password = Bytes::from_static(&[0; 16]);
-        let handshake = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout: 60_000,
-            session: 0,
-            password,
-            read_only: Some(false),
-        };
+        let handshake = new_session(SESSION_TIMEOUT);
         ZooKeeper { timeout, handshake, stream: None, created: ["/".to_owned()].into() }
     }
 
     fn call(&mut self, address: &str, requests: &[RequestWithHeader]) -> Option<Vec<Result<ReplyBody, i32>>> {
         self.stream = self.stream.take().or_else(|| self.connect(address));
         let stream = self.stream.as_mut()?;
-        let mut bytes = BytesMut::new();
-        requests.iter().for_each(|request| request.encode(&mut bytes));
-        stream.get_mut().write_all(&bytes).ok()?;
+        stream.send(requests).ok()?;
 
         let read_reply = |request: &RequestWithHeader| {
-            let frame = decode(&read_frame(stream)?, |_| Some(request.op)).expect("valid reply");
+            let frame = decode(&stream.frame()?, |_| Some(request.op)).expect("valid reply");
             let FrameFromServer::Reply { zxid, reply, .. } = frame else { panic!("an event without a watch") };
             self.handshake.last_zxid_seen = zxid;
             Some(reply)
@@ -52,19 +43,12 @@ impl ZooKeeper {
         requests.iter().map(read_reply).collect()
     }
 
-    fn connect(&mut self, address: &str) -> Option<BufReader<TcpStream>> {
-        let mut stream = TcpStream::connect_timeout(&address.to_socket_addrs().ok()?.next()?, self.timeout).ok()?;
-        stream.set_read_timeout(Some(self.timeout)).ok()?;
-        stream.set_write_timeout(Some(self.timeout)).ok()?;
-        stream.set_nodelay(true).ok()?;
-
-        let mut bytes = BytesMut::new();
-        self.handshake.encode(&mut bytes);
-        stream.write_all(&bytes).ok()?;
-        let response = ConnectResponse::decode(&read_frame(&mut stream)?).expect("valid response");
+    fn connect(&mut self, address: &str) -> Option<connection::Connection> {
+        let mut stream = connection::Connection::connect(address.to_socket_addrs().ok()?.next()?, self.timeout).ok()?;
+        let response = stream.handshake(&self.handshake)?;
         self.handshake.session = response.session;
         self.handshake.password = Bytes::copy_from_slice(&response.password);
-        (response.session != 0).then(|| BufReader::new(stream))
+        (response.session != 0).then_some(stream)
     }
 
     fn request(&mut self, address: &str, op: WriteOp) -> Option<Result<ReplyBody, i32>> {
@@ -127,11 +111,4 @@ impl Connection for ZooKeeper {
     fn disconnect(&mut self) {
         self.stream = None;
     }
-}
-
-fn read_frame(stream: &mut impl Read) -> Option<Bytes> {
-    let mut length = [0; 4];
-    stream.read_exact(&mut length).ok()?;
-    let mut frame = vec![0; u32::from_be_bytes(length) as usize];
-    stream.read_exact(&mut frame).ok().map(|()| frame.into())
 }

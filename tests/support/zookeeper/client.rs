@@ -1,7 +1,9 @@
 //! A blocking ZooKeeper client that can pipeline requests.
 
 use super::Server;
+use super::connection::{Connection, new_session};
 use bytes::{Bytes, BytesMut};
+use std::io::{self, Read, Write};
 use std::time::Duration;
 use tls::{Connector, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -9,21 +11,23 @@ use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 use znodes::{Acl, CreateMode, Id, OpResponse, Permissions, QueryOp, WriteOp};
-use zookeeper_wire::client::{
-    ConnectRequest, ConnectResponse, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader, decode, frame,
-};
+use zookeeper_wire::client::{ConnectRequest, FrameFromServer, ReplyBody, RequestBody, RequestWithHeader, decode};
 use zookeeper_wire::opcode;
 
 pub const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Time without progress after which a socket counts as blocked.
 const BLOCKED_AFTER: Duration = Duration::from_millis(200);
+const FRAME_BYTES_MAX: usize = 1 << 20;
 
 /// A client with a session.
 pub struct Client {
+    connection: Connection<BlockingStream>,
+}
+
+/// A stream with or without TLS. A read that times out fails the test.
+struct BlockingStream {
     stream: Stream,
-    unread: BytesMut,
     runtime: Runtime,
-    session: i64,
 }
 
 impl Client {
@@ -41,14 +45,15 @@ impl Client {
 
     /// Resumes this client's session on a new connection, and leaves this one open.
     pub fn resume(&self, server: &Server) -> Client {
-        let client = Client::open(server.client, None, CLIENT_TIMEOUT, false, self.session, 0);
-        assert_eq!(client.session, self.session, "the session is alive");
+        let client = Client::open(server.client, None, CLIENT_TIMEOUT, false, self.connection.session, 0);
+        assert_eq!(client.connection.session, self.connection.session, "the session is alive");
         client
     }
 
     /// Whether the server reports this session as expired to a client that has seen `last_zxid_seen`.
     pub fn has_expired(&self, server: &Server, last_zxid_seen: i64) -> bool {
-        Client::open(server.client, None, CLIENT_TIMEOUT, false, self.session, last_zxid_seen).session != self.session
+        Client::open(server.client, None, CLIENT_TIMEOUT, false, self.connection.session, last_zxid_seen).connection.session
+            != self.connection.session
     }
 
     fn open(
@@ -68,43 +73,34 @@ impl Client {
                 None => Stream::plain(socket),
             }
         });
-        let mut client = Client { stream, unread: BytesMut::new(), runtime, session };
-        let (timeout, password) =
-            (session_timeout.as_millis() as i32, Bytes::copy_from_slice(&zookeeper_wire::session::password(session)));
-        let mut bytes = BytesMut::new();
-        ConnectRequest { protocol_version: 0, last_zxid_seen, timeout, session, password, read_only: Some(read_only) }
-            .encode(&mut bytes);
-        client.send_bytes(&bytes);
-        client.session = ConnectResponse::decode(&client.frame().expect("connect response")).expect("valid response").session;
-        client
+
+        let password = Bytes::copy_from_slice(&zookeeper_wire::session::password(session));
+        let request =
+            ConnectRequest { last_zxid_seen, session, password, read_only: Some(read_only), ..new_session(session_timeout) };
+        let mut connection = Connection::new(BlockingStream { stream, runtime }, FRAME_BYTES_MAX);
+        connection.handshake(&request).expect("connect response");
+        Client { connection }
     }
 
     /// Ignores write errors. A closed connection is detected when reading the reply.
     pub fn send_bytes(&mut self, bytes: &[u8]) {
-        let _ = self.runtime.block_on(async { self.stream.write_all(bytes).await.and(self.stream.flush().await) });
+        let _ = self.connection.send_bytes(bytes);
     }
 
     /// Sends until the server stops reading, and leaves the remainder in `bytes`.
     pub fn send_until_blocked(&mut self, bytes: &mut BytesMut) {
-        self.runtime.block_on(async { while let Ok(Ok(1..)) = timeout(BLOCKED_AFTER, self.stream.write_buf(bytes)).await {} });
+        let BlockingStream { stream, runtime } = &mut self.connection.stream;
+        runtime.block_on(async { while let Ok(Ok(1..)) = timeout(BLOCKED_AFTER, stream.write_buf(bytes)).await {} });
     }
 
+    /// Ignores write errors, like [`Client::send_bytes`].
     pub fn send(&mut self, calls: &[RequestWithHeader]) {
-        let mut bytes = BytesMut::new();
-        calls.iter().for_each(|call| call.encode(&mut bytes));
-        self.send_bytes(&bytes);
+        let _ = self.connection.send(calls);
     }
 
     /// Reads the next frame. Returns `None` if the connection is closed.
     pub fn frame(&mut self) -> Option<Bytes> {
-        loop {
-            if let Some(frame) = frame(&mut self.unread, 1 << 20).expect("valid frame") {
-                return Some(frame);
-            }
-            self.unread.reserve(64 << 10);
-            let read = self.runtime.block_on(async { timeout(CLIENT_TIMEOUT, self.stream.read_buf(&mut self.unread)).await });
-            read.expect("reply or EOF before timeout").ok().filter(|&read| read > 0)?;
-        }
+        self.connection.frame()
     }
 
     pub fn receive(&mut self, call: &RequestWithHeader) -> Option<FrameFromServer> {
@@ -141,6 +137,23 @@ impl Client {
 
     pub fn version(&mut self, path: &str) -> Option<i32> {
         self.request(get(2, path)).map(version)
+    }
+}
+
+impl Read for BlockingStream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.runtime.block_on(async { timeout(CLIENT_TIMEOUT, self.stream.read(buffer)).await });
+        read.expect("reply or EOF before timeout")
+    }
+}
+
+impl Write for BlockingStream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.runtime.block_on(self.stream.write(bytes))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.runtime.block_on(self.stream.flush())
     }
 }
 

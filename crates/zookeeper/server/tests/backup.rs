@@ -1,6 +1,6 @@
 //! The `snapshot` and `restore` admin commands.
 
-use crate::support::standalone::{Client, Standalone, round_trip};
+use crate::support::standalone::{Standalone, open_session, round_trip};
 use std::time::Duration;
 use znodes::{Acl, Id, Permissions, WriteOp};
 use zookeeper_wire::client::RequestWithHeader;
@@ -30,8 +30,9 @@ fn backup_commands_require_authentication_and_all_permissions() {
     assert!(response.contains("\r\nlast_zxid: 0x") && response.contains("\r\nsnapshot_size: "), "{response}");
 
     let acl = vec![Acl { permissions: Permissions::READ, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
-    let mut client = Client::new(server.clients);
-    client.send(&RequestWithHeader::write(1, WriteOp::SetAcl { path: "/".to_owned(), acl, version: -1 }));
+    let mut client = open_session(server.clients);
+    let set_acl = WriteOp::SetAcl { path: "/".to_owned(), acl, version: -1 };
+    client.send(&[RequestWithHeader::write(1, set_acl)]).expect("send request");
     client.frame().expect("read reply");
     assert!(admin_request(&server, "GET", "snapshot", DIGEST_AUTH_HEADER, "").starts_with("HTTP/1.1 403"));
     assert!(admin_request(&server, "POST", "restore", DIGEST_AUTH_HEADER, "").starts_with("HTTP/1.1 403"));
@@ -40,12 +41,13 @@ fn backup_commands_require_authentication_and_all_permissions() {
 #[test]
 fn invalid_snapshot_is_rejected_without_side_effects() {
     let server = Standalone::start(|config| config.admin_interval = Duration::ZERO);
-    let mut client = Client::new(server.clients);
+    let mut client = open_session(server.clients);
     for body in ["", "ZKSN", "invalid data that is longer than the header of a snapshot"] {
         let response = admin_request(&server, "POST", "restore", DIGEST_AUTH_HEADER, body);
         assert!(response.starts_with("HTTP/1.1 500") && response.contains("a snapshot header"), "{response}");
     }
-    client.send(&RequestWithHeader::write(1, WriteOp::Delete { path: "/nothing".to_owned(), version: -1 }));
+    let delete = WriteOp::Delete { path: "/nothing".to_owned(), version: -1 };
+    client.send(&[RequestWithHeader::write(1, delete)]).expect("send request");
     client.frame().expect("client is still connected");
 }
 

@@ -1,6 +1,7 @@
 //! Paged listings of watches and ephemeral nodes.
 
-use crate::support::standalone::{Client, Standalone, round_trip};
+use crate::support::connection::Connection;
+use crate::support::standalone::{Standalone, open_session, round_trip};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -16,9 +17,9 @@ fn server() -> Standalone {
 }
 
 /// Sets watches on `paths`, which need not exist.
-fn watch(client: &mut Client, paths: impl Iterator<Item = String>) {
+fn watch(client: &mut Connection, paths: impl Iterator<Item = String>) {
     for (xid, path) in (1..).zip(paths) {
-        client.send(&RequestWithHeader::read(xid, QueryOp::Exists { path }, true));
+        client.send(&[RequestWithHeader::read(xid, QueryOp::Exists { path }, true)]).expect("send request");
         client.frame().expect("read reply");
     }
 }
@@ -33,15 +34,13 @@ fn command(server: &Standalone, name: &str) -> Value {
 #[test]
 fn paged_listings_are_complete() {
     let server = server();
-    let mut client = Client::new(server.clients);
+    let mut client = open_session(server.clients);
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "world".to_owned(), id: "anyone".to_owned() } }];
     let mode = CreateMode::Ephemeral { sequential: false };
     let paths: Vec<String> = (0..NODE_COUNT).map(|number| format!("/a-node-of-this-session-{number:05}")).collect();
     for (xid, path) in (1..).zip(&paths) {
-        client.send(&RequestWithHeader::write(
-            xid,
-            WriteOp::Create { path: path.clone(), data: None, acl: acl.clone(), mode, op: 1 },
-        ));
+        let create = WriteOp::Create { path: path.clone(), data: None, acl: acl.clone(), mode, op: 1 };
+        client.send(&[RequestWithHeader::write(xid, create)]).expect("send request");
     }
     paths.iter().for_each(|_| drop(client.frame().expect("read create reply")));
     watch(&mut client, paths.iter().cloned());
@@ -66,10 +65,11 @@ fn paged_listings_are_complete() {
 #[test]
 fn listings_continue_after_pages_of_hidden_paths() {
     let server = server();
-    let mut client = Client::new(server.clients);
+    let mut client = open_session(server.clients);
     let acl = vec![Acl { permissions: Permissions::ALL, id: Id { scheme: "ip".to_owned(), id: "192.0.2.1".to_owned() } }];
     let mode = CreateMode::Persistent { sequential: false };
-    client.send(&RequestWithHeader::write(1, WriteOp::Create { path: "/a".to_owned(), data: None, acl, mode, op: 1 }));
+    let create = WriteOp::Create { path: "/a".to_owned(), data: None, acl, mode, op: 1 };
+    client.send(&[RequestWithHeader::write(1, create)]).expect("send request");
     client.frame().expect("read create reply");
     watch(&mut client, (0..50).map(|number| format!("/a/{number:010000}")).chain(["/b/missing".to_owned()]));
 
@@ -85,7 +85,7 @@ fn pages_are_generated_on_demand() {
     const PATHS: usize = 2_000;
     const LENGTH: usize = 10_000;
     let server = server();
-    let mut client = Client::new(server.clients);
+    let mut client = open_session(server.clients);
     watch(&mut client, (0..PATHS).map(|number| format!("/{number:0LENGTH$}")));
     let mut reader = TcpStream::connect(server.clients).expect("connect");
     reader.write_all(b"wchp").expect("send command");

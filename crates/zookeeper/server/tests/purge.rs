@@ -1,6 +1,6 @@
 //! `autopurge` removes old snapshots and transaction logs.
 
-use crate::support::standalone::{Client, Standalone};
+use crate::support::standalone::{Standalone, open_session};
 use std::fs::read_dir;
 use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
@@ -23,7 +23,7 @@ pub(crate) fn wait(description: &str, mut condition: impl FnMut() -> bool) {
 
 /// Writes until there are more than `threshold` snapshots.
 pub(crate) fn write(server: &Standalone, dir: &TempDir, threshold: usize) {
-    let mut client = Client::new(server.clients);
+    let mut client = open_session(server.clients);
     let mut xid = 0;
     wait("enough snapshots", || {
         xid += 1;
@@ -32,10 +32,8 @@ pub(crate) fn write(server: &Standalone, dir: &TempDir, threshold: usize) {
             permissions: znodes::Permissions::ALL,
             id: znodes::Id { scheme: "world".to_owned(), id: "anyone".to_owned() },
         };
-        client.send(&RequestWithHeader::write(
-            xid,
-            WriteOp::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE },
-        ));
+        let create = WriteOp::Create { path: "/n".to_owned(), data: None, acl: vec![acl], mode, op: opcode::CREATE };
+        client.send(&[RequestWithHeader::write(xid, create)]).expect("send request");
         client.frame().expect("read reply");
         count(dir, "snapshot.") > threshold
     });

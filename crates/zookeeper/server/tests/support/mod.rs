@@ -2,6 +2,10 @@
 
 pub(crate) mod standalone;
 
+#[path = "../../../../../tests/support/zookeeper/connection.rs"]
+#[allow(unreachable_pub, reason = "the module is shared with other test crates")]
+pub(crate) mod connection;
+
 #[path = "../../../../../tests/support/ports.rs"]
 #[allow(unreachable_pub, reason = "the module is shared with other test crates")]
 mod ports;

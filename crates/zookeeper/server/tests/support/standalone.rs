@@ -1,14 +1,13 @@
-//! A standalone ZooKeeper server and a minimal client.
+//! A standalone ZooKeeper server.
 
+use super::connection::{Connection, new_session};
 use super::{block_on, free_port};
-use bytes::{Bytes, BytesMut};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::num::NonZeroUsize;
 use std::time::{Duration, Instant};
 use tempfile::{TempDir, tempdir};
 use zookeeper_server::{Config, Server};
-use zookeeper_wire::client::{ConnectRequest, ConnectResponse, RequestWithHeader};
 
 /// A standalone server with one main thread and two socket threads.
 pub(crate) struct Standalone {
@@ -63,57 +62,16 @@ pub(crate) fn round_trip(address: SocketAddr, request: &[u8]) -> String {
     response
 }
 
-/// A client with a session.
-pub(crate) struct Client {
-    stream: TcpStream,
-    pub(crate) session: i64,
-}
-
-impl Client {
-    /// Opens a session, retrying until the server is serving.
-    pub(crate) fn new(address: SocketAddr) -> Client {
-        let deadline = Instant::now() + Duration::from_secs(20);
-        loop {
-            assert!(Instant::now() < deadline, "timed out opening a session");
-            if let Ok(mut client) = TcpStream::connect(address).map(|stream| Client { stream, session: 0 })
-                && client.handshake()
-            {
-                return client;
-            }
-            std::thread::sleep(Duration::from_millis(10));
+/// Opens a session, retrying until the server is serving.
+pub(crate) fn open_session(address: SocketAddr) -> Connection {
+    let deadline = Instant::now() + Duration::from_secs(20);
+    loop {
+        assert!(Instant::now() < deadline, "timed out opening a session");
+        if let Ok(mut connection) = Connection::connect(address, Duration::from_secs(10))
+            && connection.handshake(&new_session(Duration::from_secs(30))).is_some()
+        {
+            return connection;
         }
-    }
-
-    fn handshake(&mut self) -> bool {
-        self.stream.set_read_timeout(Some(Duration::from_secs(10))).expect("set read timeout");
-        let mut bytes = BytesMut::new();
-        let password = Bytes::from_static(&[0; 16]);
-        let request = ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout: 30_000,
-            session: 0,
-            password,
-            read_only: Some(false),
-        };
-        request.encode(&mut bytes);
-        let reply = self.stream.write_all(&bytes).ok().and_then(|()| self.frame());
-        let response = reply.and_then(|reply| ConnectResponse::decode(&reply.into()).ok());
-        self.session = response.as_ref().map_or(0, |response| response.session);
-        response.is_some()
-    }
-
-    pub(crate) fn send(&mut self, request: &RequestWithHeader) {
-        let mut bytes = BytesMut::new();
-        request.encode(&mut bytes);
-        self.stream.write_all(&bytes).expect("send request");
-    }
-
-    pub(crate) fn frame(&mut self) -> Option<Vec<u8>> {
-        let mut length = [0; 4];
-        self.stream.read_exact(&mut length).ok()?;
-        let mut frame = vec![0; u32::from_be_bytes(length) as usize];
-        self.stream.read_exact(&mut frame).ok()?;
-        Some(frame)
+        std::thread::sleep(Duration::from_millis(10));
     }
 }
