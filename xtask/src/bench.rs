@@ -13,6 +13,7 @@ mod floor;
 mod machine;
 mod page;
 mod saved;
+mod server;
 mod space;
 mod zookeeper;
 

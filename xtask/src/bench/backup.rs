@@ -4,9 +4,10 @@
 
 mod cluster;
 
+use super::server::Product;
 use super::{ROUNDS, median};
 use crate::shell::read;
-use cluster::{Cluster, Product, Site};
+use cluster::{Cluster, Site};
 use std::error::Error;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};

@@ -7,16 +7,17 @@ mod replay;
 mod socket;
 
 use super::saved::SavedRuns;
+use super::server::{Product, Server, etcd_flags, free_addresses};
 use super::{ROUNDS, build_footer, median, write};
 use crate::shell::root;
 use replay::{ReplayedConnection, replay};
 use socket::{KEY_STORE, connect, create_certificate};
 use std::fmt::Write as _;
 use std::fs;
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::ops::Range;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 const ROUND_DURATION: Duration = Duration::from_secs(1);
@@ -45,12 +46,6 @@ const TABLES: [(&str, Product, bool); 4] = [
     ("getData, TLS", Product::ZooKeeper, true),
 ];
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Product {
-    Etcd,
-    ZooKeeper,
-}
-
 /// The CPU placement for one table row.
 #[derive(Clone, Copy)]
 struct Placement {
@@ -60,15 +55,6 @@ struct Placement {
     threads: usize,
     /// Whether the generators run on the server's cores.
     is_shared: bool,
-}
-
-/// A server process that is killed on drop.
-struct Server(Child);
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
 }
 
 /// The results of one round.
@@ -220,29 +206,27 @@ fn start(
     threads: usize,
     dir: &Path,
 ) -> std::io::Result<(Server, String)> {
-    let listeners = [TcpListener::bind("127.0.0.1:0")?, TcpListener::bind("127.0.0.1:0")?];
-    let (client, peer) = (listeners[0].local_addr()?, listeners[1].local_addr()?);
-    drop(listeners);
-    let mut command = Command::new("taskset");
-    command.args(["--cpu-list", &cpu_list(cores)]).arg(program);
-    if product == Product::Etcd {
-        command.args(["etcd", "--name=m", &format!("--threads={threads}"), &format!("--initial-cluster=m=http://{peer}")]);
-        let scheme = if has_tls { "https" } else { "http" };
+    let members = free_addresses(1)?;
+    let client = members[0].client;
+    let mut quorate = Command::new("taskset");
+    quorate.args(["--cpu-list", &cpu_list(cores)]).arg(program);
+
+    let server = if product == Product::Etcd {
+        let mut flags = etcd_flags(&members, 0, if has_tls { "https" } else { "http" });
+        flags.push(format!("--threads={threads}"));
         if has_tls {
-            command.args(["--cert-file", KEY_STORE, "--key-file", KEY_STORE]);
+            flags.extend(["--cert-file", KEY_STORE, "--key-file", KEY_STORE].map(str::to_owned));
         }
-        command.args(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls={scheme}://{client}")));
-        command.args(["listen-peer", "initial-advertise-peer"].map(|flag| format!("--{flag}-urls=http://{peer}")));
+        Server::etcd(quorate, dir, &flags)?
     } else {
         let port = if has_tls { "secureClientPort" } else { "clientPort" };
-        let mut keys = format!("dataDir=data\n{port}Address=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false");
+        let mut config = format!("dataDir=data\n{port}Address=127.0.0.1\n{port}={}\nthreads={threads}", client.port());
         if has_tls {
-            keys += &format!("\nssl.keyStore.location={KEY_STORE}\nssl.clientAuth=none");
+            config += &format!("\nssl.keyStore.location={KEY_STORE}\nssl.clientAuth=none");
         }
-        fs::write(dir.join("zoo.cfg"), format!("{keys}\n{port}={}\nthreads={threads}\n", client.port()))?;
-        command.args(["zookeeper", "zoo.cfg"]);
-    }
-    let server = Server(command.current_dir(dir).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
+        Server::zookeeper(quorate, dir, &config)?
+    };
+
     let started = Instant::now();
     while let Err(error) = TcpStream::connect(client) {
         if started.elapsed() > Duration::from_secs(30) {
@@ -261,7 +245,7 @@ fn cpu_list(cores: &Range<usize>) -> String {
 
 fn usage(servers: &[Server]) -> std::io::Result<ThreadUsage> {
     let mut usage = ThreadUsage::default();
-    let processes = servers.iter().map(|server| fs::read_dir(format!("/proc/{}/task", server.0.id())));
+    let processes = servers.iter().map(|server| fs::read_dir(format!("/proc/{}/task", server.pid())));
     for thread in processes.collect::<Result<Vec<_>, _>>()?.into_iter().flatten() {
         let thread = thread?.path();
         let cpu_time = nanoseconds(&thread)?;

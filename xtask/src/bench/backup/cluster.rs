@@ -2,13 +2,14 @@
 
 use super::Result;
 use crate::bench::count_failures;
+use crate::bench::server::{Addresses, Product, Server, etcd_flags, free_addresses};
 use crate::shell::read;
 use serde_json::Value;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,12 +17,6 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const ETCD_QUOTA_BYTES: u64 = 64 << 30;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Product {
-    Etcd,
-    ZooKeeper,
-}
 
 /// The program and the directory of a product's clusters.
 pub(super) struct Site<'a> {
@@ -34,19 +29,7 @@ pub(super) struct Site<'a> {
 pub(super) struct Cluster<'a> {
     site: &'a Site<'a>,
     members: Vec<Addresses>,
-    processes: Vec<Child>,
-}
-
-struct Addresses {
-    client: SocketAddr,
-    peer: SocketAddr,
-    election: SocketAddr,
-}
-
-impl Product {
-    pub(super) fn name(self) -> &'static str {
-        if self == Product::Etcd { "etcd" } else { "zookeeper" }
-    }
+    processes: Vec<Server>,
 }
 
 impl Site<'_> {
@@ -63,30 +46,23 @@ impl<'a> Cluster<'a> {
     /// Creates the site's directory, and starts no member.
     pub(super) fn create(site: &'a Site<'a>, size: usize) -> Result<Cluster<'a>> {
         fs::create_dir(&site.dir)?;
-        let listeners = (0..3 * size).map(|_| TcpListener::bind("127.0.0.1:0")).collect::<io::Result<Vec<_>>>()?;
-        let addresses = listeners.iter().map(TcpListener::local_addr).collect::<io::Result<Vec<_>>>()?;
-        let members = addresses.chunks(3).map(|chunk| Addresses { client: chunk[0], peer: chunk[1], election: chunk[2] });
-        Ok(Cluster { site, members: members.collect(), processes: Vec::new() })
+        Ok(Cluster { site, members: free_addresses(size)?, processes: Vec::new() })
     }
 
     /// Starts new processes for all members, and waits until they serve.
     pub(super) fn restart(&mut self, has_backup: bool) -> Result<()> {
-        self.kill();
+        self.processes.clear();
         for member in 0..self.members.len() {
             let dir = self.site.member_dir(member);
             fs::create_dir_all(&dir)?;
-            let mut command = Command::new(self.site.program);
-            command.arg(self.site.product.name()).current_dir(&dir);
-            if self.site.product == Product::Etcd {
-                command.args(self.etcd_flags(member, has_backup));
+            let quorate = Command::new(self.site.program);
+            let server = if self.site.product == Product::Etcd {
+                Server::etcd(quorate, &dir, &self.etcd_flags(member, has_backup))?
             } else {
                 fs::write(dir.join("myid"), (member + 1).to_string())?;
-                fs::write(dir.join("zoo.cfg"), self.zookeeper_config(member, has_backup))?;
-                command.arg("zoo.cfg");
-            }
-
-            let log = File::create(dir.join("output"))?;
-            self.processes.push(command.stdout(log.try_clone()?).stderr(log).spawn()?);
+                Server::zookeeper(quorate, &dir, &self.zookeeper_config(member, has_backup))?
+            };
+            self.processes.push(server);
         }
         wait("the members to serve", || self.version().is_ok())
     }
@@ -124,23 +100,15 @@ impl<'a> Cluster<'a> {
     }
 
     fn etcd_flags(&self, member: usize, has_backup: bool) -> Vec<String> {
-        let Addresses { client, peer, .. } = &self.members[member];
-        let peers: Vec<String> = self.members.iter().zip(0..).map(|(other, id)| format!("m{id}=http://{}", other.peer)).collect();
-
-        let mut flags = vec![
-            format!("--name=m{member}"),
-            format!("--initial-cluster={}", peers.join(",")),
-            format!("--quota-backend-bytes={ETCD_QUOTA_BYTES}"),
-        ];
-        flags.extend(["listen-client", "advertise-client"].map(|flag| format!("--{flag}-urls=http://{client}")));
-        flags.extend(["listen-peer", "initial-advertise-peer"].map(|flag| format!("--{flag}-urls=http://{peer}")));
+        let mut flags = etcd_flags(&self.members, member, "http");
+        flags.push(format!("--quota-backend-bytes={ETCD_QUOTA_BYTES}"));
         flags.extend(has_backup.then(|| format!("--backup-url={}", self.site.archive().display())));
         flags
     }
 
     fn zookeeper_config(&self, member: usize, has_backup: bool) -> String {
         let mut lines = vec![
-            "dataDir=.\ntickTime=2000\ninitLimit=10\nsyncLimit=5\nmaxClientCnxns=0\nadmin.enableServer=false".to_owned(),
+            "dataDir=.\ntickTime=2000\ninitLimit=10\nsyncLimit=5".to_owned(),
             format!("clientPortAddress=127.0.0.1\nclientPort={}", self.members[member].client.port()),
         ];
         if self.members.len() == 1 {
@@ -178,18 +146,6 @@ impl<'a> Cluster<'a> {
     fn query(&self, arguments: &str) -> Result<Value> {
         let output = read(Command::new(self.site.program).args(arguments.split(' ')))?;
         Ok(serde_json::from_str(&output)?)
-    }
-
-    fn kill(&mut self) {
-        for mut process in self.processes.drain(..) {
-            let _ = process.kill().and_then(|()| process.wait());
-        }
-    }
-}
-
-impl Drop for Cluster<'_> {
-    fn drop(&mut self) {
-        self.kill();
     }
 }
 
