@@ -18,6 +18,7 @@ pub(crate) fn run(data: &[u8]) {
         && let Ok(json) = serde_json::from_slice::<Value>(data)
     {
         assert_eq!(json["username"], claims.username);
+        assert_eq!(json["password_id"].as_str(), claims.password_id.as_deref());
         assert_eq!(json["revision"].as_f64(), Some(claims.revision));
         assert_eq!(claims.is_valid_at(f64::INFINITY), json.get("exp").is_none());
     }
