@@ -112,7 +112,7 @@ pub(crate) fn member(
         connect_retry: CONNECT_RETRY_INTERVAL,
         // Java servers do not follow a leader whose configuration version is older than theirs.
         configuration_version: config.ensemble.version,
-        earlier: if config.reconfig.is_none() { memberships.previous() } else { Vec::new() },
+        previous_configurations: if config.reconfig.is_none() { memberships.previous() } else { Vec::new() },
         reconfiguration: reconfiguration(config, &recovered.reconfigs),
         connect_attempts: CONNECT_ATTEMPTS,
         standalone: recovered.can_resume_epoch,

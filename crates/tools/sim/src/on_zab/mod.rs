@@ -336,8 +336,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             before: recovered.before,
             trusted: recovered.trusted,
         };
-        let (configuration, earlier) = world.links.rollout.memberships_of(member);
-        let config = zab::Config { id: id(member), configuration, earlier, reconfiguration, ..world.plan.config.zab.clone() };
+        let (configuration, previous_configurations) = world.links.rollout.memberships_of(member);
+        let config = zab::Config { id: id(member), configuration, previous_configurations, reconfiguration, ..world.plan.config.zab.clone() };
         let seed = world.members[member].rng.next_u64();
         let core = match repair_bound {
             Some(bound) => zab::Zab::repairing(config, recovered.hard_state, bound, seed, now),
