@@ -95,7 +95,7 @@ pub fn on_loopback<T>(action: impl FnOnce() -> T) -> T {
 pub fn block_port(host: &str, port: u16) {
     assert!(is_isolated(), "only for use inside `run`");
     let rule = format!("-{} rule add ipproto tcp sport {port} blackhole", if is_ipv6() { 6 } else { 4 });
-    execute(command(host, "ip").args(rule.split(' ')), "").unwrap_or_else(|error| panic!("ip {rule}: {error}"));
+    execute(command(host, "ip").args(rule.split(' ')), "").unwrap_or_else(|error| panic!("ip {rule}: {error:#}"));
 }
 
 /// The address from which the test connects to the hosts.
@@ -133,7 +133,7 @@ pub fn is_isolated() -> bool {
 pub fn is_supported() -> bool {
     let script = "nsenter --version; ip link add type bridge; ip link add type veth";
     if let Err(error) = execute(isolate(Command::new("unshare")).args(["sh", "-ec", script]), "") {
-        skip(&format!("network namespaces need root, util-linux and iproute2: {error}"));
+        skip(&format!("network namespaces need root, util-linux and iproute2: {error:#}"));
         return false;
     }
     true

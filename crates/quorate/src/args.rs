@@ -111,9 +111,14 @@ impl Cli {
 
     /// Parses an invalid command line again in etcdctl's order, or exits with the best advice.
     fn try_habits(arguments: &[OsString], mut error: clap::Error) -> ArgMatches {
-        let Some((program, arguments)) = arguments.split_first().filter(|_| error.use_stderr()) else { error.exit() };
+        if !error.use_stderr() {
+            error.exit();
+        }
+        let Some((program, arguments)) = arguments.split_first() else { error.exit() };
         let words = Words::split(&Cli::definition(), arguments);
-        if let Some(reordered) = words.reordered().filter(|_| error.kind() == ErrorKind::UnknownArgument) {
+        if error.kind() == ErrorKind::UnknownArgument
+            && let Some(reordered) = words.reordered()
+        {
             match Cli::definition().try_get_matches_from(std::iter::once(program).chain(&reordered)) {
                 Ok(matches) => return matches,
                 Err(reordered_error) => error = reordered_error,

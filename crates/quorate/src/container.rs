@@ -38,7 +38,9 @@ pub(crate) fn entrypoint(args: &[String]) -> ExitCode {
         let files = container_files();
         // Do not change the owner of a mounted zoo.cfg.
         let new_config = files.as_ref().map(EntrypointFiles::config_path).filter(|path| !path.exists());
-        if let Err(error) = files.as_ref().map_or(Ok(()), EntrypointFiles::write) {
+        if let Some(files) = &files
+            && let Err(error) = files.write()
+        {
             eprintln!("quorate: {error}");
         }
         if is_server && getuid().is_root() {

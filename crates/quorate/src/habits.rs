@@ -59,7 +59,10 @@ impl Words {
         let common = root.find_subcommand("defrag").into_iter().chain(root.find_subcommand("zk"));
         let common: Vec<&Arg> = common.flat_map(Command::get_arguments).collect();
         let (mut command, mut rest, mut path, mut leading_options) = (root, arguments, Vec::new(), Vec::new());
-        while let Some(word) = rest.first().filter(|_| command.has_subcommands()).map(|word| word.to_string_lossy()) {
+        while command.has_subcommands()
+            && let Some(word) = rest.first()
+        {
+            let word = word.to_string_lossy();
             if let Some(child) = command.find_subcommand(&*word) {
                 path.push(child.get_name().to_owned());
                 (command, rest) = (child, &rest[1..]);

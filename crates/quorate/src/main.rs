@@ -34,6 +34,7 @@ mod help;
 mod manual;
 mod version;
 
+use anyhow::Context;
 use args::{Cli, Command};
 use bench::args::BenchCommand;
 use cli::processes;
@@ -106,18 +107,16 @@ fn command(command: Command) -> ExitCode {
         Command::Bench { action: BenchCommand::Latency(options) } => bench::latency(&options),
         Command::Bench { action: BenchCommand::Fairness(options) } => bench::fairness(&options),
         Command::Version => version::print_verbose(),
-        Command::Manual { dir } => {
-            exit_code(manual::write(&dir).map_err(|error| format!("cannot write {}: {error}", dir.display())))
-        }
+        Command::Manual { dir } => exit_code(manual::write(&dir).with_context(|| format!("cannot write {}", dir.display()))),
         Command::Reference { dir } => exit_code(reference::write(&dir)),
     }
 }
 
-fn exit_code(result: Result<(), String>) -> ExitCode {
+fn exit_code(result: anyhow::Result<()>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("quorate: {error}");
+            eprintln!("quorate: {error:#}");
             ExitCode::FAILURE
         }
     }

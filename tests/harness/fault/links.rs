@@ -113,7 +113,7 @@ fn change(host: Option<&str>, apply: &str, undo: &str) -> Repair {
         shell.args(["-c", script]);
         shell
     };
-    execute(&mut shell(apply), "").unwrap_or_else(|error| panic!("{apply}: {error}"));
+    execute(&mut shell(apply), "").unwrap_or_else(|error| panic!("{apply}: {error:#}"));
     let undo = Undo(shell(undo));
     Box::new(move |_| drop(undo))
 }

@@ -85,5 +85,5 @@ fn address(member: usize) -> Ipv4Addr {
 }
 
 fn ip(host: &str, command: &str) {
-    execute(network::command(host, "ip").args(command.split(' ')), "").unwrap_or_else(|error| panic!("ip {command}: {error}"));
+    execute(network::command(host, "ip").args(command.split(' ')), "").unwrap_or_else(|error| panic!("ip {command}: {error:#}"));
 }

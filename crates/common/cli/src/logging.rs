@@ -14,6 +14,7 @@
 //! A regular file is written directly, so that a killed process loses no line. A pipe, socket or terminal is written through a
 //! queue, because its reader may stall. Call [`flush`] before `exit` or `exec`.
 
+use anyhow::{Context as _, Result};
 use jiff::Zoned;
 use logfile::{AuditRecord, AuditWriter};
 use rustix::fs::{FileType, fstat};
@@ -69,7 +70,7 @@ pub enum LogFormat {
 }
 
 /// Installs the global logger.
-pub fn start(settings: &Settings) -> Result<(), String> {
+pub fn start(settings: &Settings) -> Result<()> {
     start_with(settings, &append)
 }
 
@@ -77,7 +78,7 @@ pub fn start(settings: &Settings) -> Result<(), String> {
 pub type LogFile = Box<dyn Write + Send>;
 
 /// Like [`start`], but opens each file with `open`.
-pub fn start_with(settings: &Settings, open: &dyn Fn(&str) -> std::io::Result<LogFile>) -> Result<(), String> {
+pub fn start_with(settings: &Settings, open: &dyn Fn(&str) -> std::io::Result<LogFile>) -> Result<()> {
     let level = match settings.level.as_str() {
         "debug" => LevelFilter::DEBUG,
         "info" => LevelFilter::INFO,
@@ -92,7 +93,7 @@ pub fn start_with(settings: &Settings, open: &dyn Fn(&str) -> std::io::Result<Lo
         .event_format(LineFormatter(settings.format.clone()))
         .finish()
         .with(Targets::new().with_default(level).with_target(ADMINISTRATIVE, LevelFilter::INFO));
-    tracing::subscriber::set_global_default(subscriber).map_err(|error| error.to_string())?;
+    tracing::subscriber::set_global_default(subscriber)?;
 
     OUTPUTS.get_or_init(|| outputs);
     let report_panic = std::panic::take_hook();
@@ -131,14 +132,14 @@ enum Output {
 }
 
 impl Output {
-    fn open(name: &str, open: &dyn Fn(&str) -> std::io::Result<LogFile>) -> Result<Output, String> {
+    fn open(name: &str, open: &dyn Fn(&str) -> std::io::Result<LogFile>) -> Result<Output> {
         let output = match name {
             "stdout" => Output::from_stream(std::io::stdout()),
             // Under systemd, etcd's default is the journal, which is where standard error goes.
             "default" | "stderr" | "systemd/journal" => Output::from_stream(std::io::stderr()),
             path => open(path).and_then(|file| Output::new(file, Path::new(path).is_file())),
         };
-        output.map_err(|error| format!("cannot open log file {name:?}: {error}"))
+        output.with_context(|| format!("cannot open log file {name:?}"))
     }
 
     fn from_stream(stream: impl AsFd + Write + Send + 'static) -> std::io::Result<Output> {

@@ -1,17 +1,18 @@
 //! Reads a password from the terminal, without echo, or from standard input.
 
+use anyhow::{Context, Result};
 use rpassword::ConfigBuilder;
 use std::io::{self, IsTerminal};
 
 /// Shows `prompt` only on a terminal.
-pub fn read(prompt: &str) -> Result<String, String> {
+pub fn read(prompt: &str) -> Result<String> {
     read_from(prompt, io::stdin().is_terminal())
 }
 
 /// Like [`read`], but the caller decides whether to treat standard input as a terminal.
-pub fn read_from(prompt: &str, is_terminal: bool) -> Result<String, String> {
+pub fn read_from(prompt: &str, is_terminal: bool) -> Result<String> {
     let line = if is_terminal { read_without_echo(prompt) } else { read_line() };
-    line.map_err(|error| format!("cannot read the password: {error}"))
+    line.context("cannot read the password")
 }
 
 fn read_without_echo(prompt: &str) -> io::Result<String> {

@@ -1,6 +1,7 @@
 //! A private directory in which a command builds its result, so that the result appears complete or not at all.
 
 use crate::signals::Signals;
+use anyhow::{Context, Result, bail};
 use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
@@ -13,29 +14,29 @@ pub struct ScratchDir(PathBuf);
 
 impl ScratchDir {
     /// Creates the directory on the file system of `target`.
-    pub fn beside(target: &Path) -> Result<ScratchDir, String> {
+    pub fn beside(target: &Path) -> Result<ScratchDir> {
         let is_file_or_absent = fs::metadata(target).ok().is_none_or(|metadata| metadata.is_file());
         if !is_file_or_absent || target.file_name().is_none() || target.as_os_str().as_encoded_bytes().ends_with(b"/") {
-            return Err(format!("cannot write {}: expected the name of a regular file", target.display()));
+            bail!("cannot write {}: expected the name of a regular file", target.display());
         }
         ScratchDir::inside(parent(target))
     }
 
     /// Only the owner can read the result, even if `dir` is shared with a group.
-    pub fn inside(dir: &Path) -> Result<ScratchDir, String> {
+    pub fn inside(dir: &Path) -> Result<ScratchDir> {
         ScratchDir::create(dir, |path| DirBuilder::new().mode(0o700).create(path))
     }
 
     /// The result has the permissions of a server's files in `dir`.
-    pub fn inside_data_dir(dir: &Path) -> Result<ScratchDir, String> {
+    pub fn inside_data_dir(dir: &Path) -> Result<ScratchDir> {
         ScratchDir::create(dir, storage::permissions::create_dir)
     }
 
-    fn create(dir: &Path, create_dir: fn(&Path) -> std::io::Result<()>) -> Result<ScratchDir, String> {
+    fn create(dir: &Path, create_dir: fn(&Path) -> std::io::Result<()>) -> Result<ScratchDir> {
         let unique = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().subsec_nanos();
         let path = dir.join(format!(".quorate-{}-{unique}.part", std::process::id()));
         let created = remove_on_signal(path.clone()).and_then(|()| create_dir(&path));
-        created.map_err(|error| format!("cannot write to {}: {error}", dir.display()))?;
+        created.with_context(|| format!("cannot write to {}", dir.display()))?;
         Ok(ScratchDir(path))
     }
 
@@ -44,9 +45,9 @@ impl ScratchDir {
     }
 
     /// Durably moves a synced file or directory to `target`.
-    pub fn publish(self, built: &Path, target: &Path) -> Result<(), String> {
+    pub fn publish(self, built: &Path, target: &Path) -> Result<()> {
         let moved = fs::rename(built, target).and_then(|()| File::open(parent(target))?.sync_all());
-        moved.map_err(|error| format!("cannot write {}: {error}", target.display()))
+        moved.with_context(|| format!("cannot write {}", target.display()))
     }
 }
 

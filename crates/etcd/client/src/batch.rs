@@ -3,6 +3,7 @@
 use crate::args::kv::prefix_end;
 use crate::args::options::QuorateOptions;
 use crate::connection::{Client, Policy, RpcResult, Session};
+use anyhow::{Context, Result, anyhow};
 use bytes::Bytes;
 use clap::{Args, FromArgMatches};
 use etcd_wire::pb::etcdserverpb::compare::{CompareTarget, TargetUnion};
@@ -48,21 +49,21 @@ pub fn prefix_range(prefix: &[u8]) -> (Bytes, Bytes) {
 
 impl BatchClient {
     /// Connects with the options and the environment variables of `quorate get`.
-    pub fn connect(arguments: &[String]) -> Result<BatchClient, String> {
+    pub fn connect(arguments: &[String]) -> Result<BatchClient> {
         let parser = QuorateOptions::augment_args(clap::Command::new("quorate").no_binary_name(true).disable_help_flag(true));
         let parsed = parser.try_get_matches_from(arguments).and_then(|matches| QuorateOptions::from_arg_matches(&matches));
-        let mut options = parsed.map_err(|error| error.to_string().trim_start_matches("error: ").trim_end().to_owned())?;
+        let mut options = parsed.map_err(|error| anyhow!("{}", error.to_string().trim_start_matches("error: ").trim_end()))?;
         options.apply_variables(true);
 
         let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
+        let runtime = runtime.context("cannot start the async runtime")?;
         let policy = options.policy().for_streams();
         let connect = async {
             let client = Client::new(&options.connection, policy)?;
             let connected = client.connect().await;
             connected.map(|()| client)
         };
-        let mut client = runtime.block_on(connect).map_err(|error| error.message)?;
+        let mut client = runtime.block_on(connect)?;
 
         client.policy = Policy { timeout: policy.timeout.max(BATCH_TIMEOUT), retry_unreachable: true, ..policy };
         Ok(BatchClient { client, runtime })
@@ -74,29 +75,25 @@ impl BatchClient {
     }
 
     /// Counts the keys of a range.
-    pub fn count(&self, key: Bytes, range_end: Bytes) -> Result<i64, String> {
+    pub fn count(&self, key: Bytes, range_end: Bytes) -> Result<i64> {
         let request = RangeRequest { key, range_end, count_only: true, ..Default::default() };
         let response = self.runtime.block_on(self.client.read(async |rpc| rpc.kv().range(request.clone()).await));
-        response.map(|range| range.count).map_err(|error| error.message)
+        Ok(response?.count)
     }
 
     /// Reads the keys concurrently.
-    pub fn get_all(&self, keys: &[Bytes]) -> Result<Vec<Option<KeyValue>>, String> {
+    pub fn get_all(&self, keys: &[Bytes]) -> Result<Vec<Option<KeyValue>>> {
         let (responses, result) = self.send_all(keys, get);
         result.map(|()| responses.into_iter().map(Option::flatten).collect())
     }
 
     /// Writes each key in its own transaction, concurrently. After an error, the unconfirmed puts have no outcome.
-    pub fn put_all(&self, puts: &[GuardedPut]) -> (Vec<Option<PutOutcome>>, Result<(), String>) {
+    pub fn put_all(&self, puts: &[GuardedPut]) -> (Vec<Option<PutOutcome>>, Result<()>) {
         self.send_all(puts, put)
     }
 
     /// The requests fail over together, so that a lost connection costs one authentication. They must be safe to repeat.
-    fn send_all<R, T>(
-        &self,
-        requests: &[R],
-        send: impl AsyncFn(&Session, &R) -> RpcResult<T>,
-    ) -> (Vec<Option<T>>, Result<(), String>) {
+    fn send_all<R, T>(&self, requests: &[R], send: impl AsyncFn(&Session, &R) -> RpcResult<T>) -> (Vec<Option<T>>, Result<()>) {
         let responses: Vec<OnceCell<T>> = requests.iter().map(|_| OnceCell::new()).collect();
         let result = self.runtime.block_on(self.client.read(async |session| {
             let pending: Vec<usize> = (0..requests.len()).filter(|&index| responses[index].get().is_none()).collect();
@@ -109,9 +106,12 @@ impl BatchClient {
                     Err(status) => failure = Some(status),
                 }
             }
-            failure.map_or(Ok(Response::new(())), Err)
+            match failure {
+                Some(status) => Err(status),
+                None => Ok(Response::new(())),
+            }
         }));
-        (responses.into_iter().map(OnceCell::into_inner).collect(), result.map_err(|error| error.message))
+        (responses.into_iter().map(OnceCell::into_inner).collect(), result.map_err(Into::into))
     }
 }
 

@@ -18,6 +18,7 @@ pub(crate) use transport::API_VERSION;
 use crate::args::options::{ConnectionArgs, TlsArgs};
 use crate::dialect::Dialect;
 use crate::error::{Error, ErrorKind, Result};
+use anyhow::anyhow;
 use endpoint::Endpoint;
 use etcd_wire::pb::etcdserverpb::{StatusRequest, StatusResponse};
 use futures_util::StreamExt;
@@ -154,15 +155,15 @@ impl Client {
     }
 
     /// Connects to one endpoint and requests its status, without retries. The timeout applies to each step.
-    pub(crate) async fn probe(&self, endpoint: &Endpoint, timeout: Duration) -> Result<(Session, StatusResponse), String> {
+    pub(crate) async fn probe(&self, endpoint: &Endpoint, timeout: Duration) -> anyhow::Result<(Session, StatusResponse)> {
         let probe = async {
             let mut session = Session::anonymous(endpoint.dial(timeout, self.policy.keep_alive).await?, &self.policy);
             if let Some(credentials) = self.credentials.clone() {
-                session.authenticate(credentials, timeout).await.map_err(|status| describe(&status))?;
+                session.authenticate(credentials, timeout).await.map_err(|status| anyhow!(describe(&status)))?;
             }
             session.status(timeout).await.map(|status| (session, status))
         };
-        probe.await.map_err(|reason| format!("{endpoint}: {}", endpoint.explain(reason)))
+        probe.await.map_err(|error| anyhow!("{endpoint}: {}", endpoint.explain(format!("{error:#}"))))
     }
 
     async fn send<T>(&self, kind: RequestKind, request: impl AsyncFn(Session) -> RpcResult<T>) -> Result<T> {
@@ -226,7 +227,9 @@ impl Client {
     /// Returns a session with an endpoint that has not failed in this pass, or `None` once all have.
     async fn session(&self, kind: RequestKind, start: Instant, failures: &mut Failures) -> Result<Option<(usize, Session)>> {
         let Current { index: first, session } = self.current.borrow().clone();
-        if let Some(session) = session.filter(|_| !failures.contains_key(&first)) {
+        if let Some(session) = session
+            && !failures.contains_key(&first)
+        {
             return Ok(Some((first, session)));
         }
         let count = self.endpoints.len();
@@ -264,7 +267,8 @@ impl Client {
         let step = |timeout| if policy.check_leader { timeout } else { self.step_timeout(timeout) }.min(self.remaining(start));
         let unavailable = |reason| Failure::Unavailable(endpoint.explain(reason));
         let channel = endpoint.dial(policy.connect_timeout.min(self.remaining(start)), policy.keep_alive).await;
-        let mut session = Session::anonymous(channel.map_err(unavailable)?, policy);
+        let channel = channel.map_err(|error| unavailable(format!("{error:#}")))?;
+        let mut session = Session::anonymous(channel, policy);
         if let Some(credentials) = self.credentials.clone() {
             session.authenticate(credentials, step(policy.auth_timeout)).await.map_err(|status| {
                 if status.message() == LEARNER {

@@ -37,7 +37,8 @@ pub(crate) struct Error {
 
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl fmt::Display) -> Error {
-        Error { kind, message: message.to_string(), cause: None, is_retryable: false }
+        // The alternate form includes the causes of an `anyhow::Error`.
+        Error { kind, message: format!("{message:#}"), cause: None, is_retryable: false }
     }
 
     pub(crate) fn failed(message: impl fmt::Display) -> Error {
@@ -100,6 +101,8 @@ impl Error {
         })
     }
 }
+
+impl std::error::Error for Error {}
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -2,6 +2,7 @@
 
 use crate::args::options::{ConnectionArgs, TlsArgs};
 use crate::connection::{Client, Policy};
+use anyhow::{Result, ensure};
 use clap::Args;
 use std::{env, fmt};
 use tonic::Response;
@@ -27,15 +28,16 @@ impl UserArgs {
     }
 
     /// Logs in to etcd. Returns no token without a user, or if the cluster has authentication disabled.
-    pub async fn etcd_token(&self, endpoints: &[String], tls: &TlsArgs) -> Result<Option<HeaderValue>, String> {
+    pub async fn etcd_token(&self, endpoints: &[String], tls: &TlsArgs) -> Result<Option<HeaderValue>> {
         let user = self.user.clone().or_else(|| env::var("ETCDCTL_USER").ok());
         if user.is_none() {
-            return if self.is_given() { Err(MISSING_USER.to_owned()) } else { Ok(None) };
+            ensure!(!self.is_given(), MISSING_USER);
+            return Ok(None);
         }
         let password = self.password.clone().or_else(|| env::var("ETCDCTL_PASSWORD").ok());
         let args = ConnectionArgs { endpoints: endpoints.to_vec(), tls: tls.clone(), user, password, ..Default::default() };
-        let client = Client::new(&args, Policy::QUORATE).map_err(|error| error.message)?;
-        client.read(async |session| Ok(Response::new(session.token().cloned()))).await.map_err(|error| error.message)
+        let client = Client::new(&args, Policy::QUORATE)?;
+        Ok(client.read(async |session| Ok(Response::new(session.token().cloned()))).await?)
     }
 }
 

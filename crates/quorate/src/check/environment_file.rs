@@ -50,7 +50,7 @@ impl EnvironmentFile {
             rest = rest.trim_start_matches(BLANKS);
             let (line, later_lines) = rest.split_once(LINE_ENDS).unwrap_or((rest, ""));
             let is_comment = line.starts_with(['#', ';']);
-            if let Some((name, _)) = line.split_once('=').filter(|_| !is_comment) {
+            if !is_comment && let Some((name, _)) = line.split_once('=') {
                 let mut chars = rest[name.len() + 1..].chars();
                 let mut value = Value::read(&mut chars);
                 if !is_utf8 && [name, value.text.as_str()].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER)) {

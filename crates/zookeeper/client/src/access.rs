@@ -1,5 +1,6 @@
 //! Parses ACLs in command-line syntax: comma-separated `scheme:id:cdrwa` entries (Java: `AclParser`).
 
+use anyhow::{Result, anyhow};
 use znodes::{Acl, Id, Permissions};
 
 /// Permission letters in display order.
@@ -11,7 +12,7 @@ const PERMISSIONS: [(char, Permissions); 5] = [
     ('a', Permissions::ADMIN),
 ];
 
-pub(super) fn parse(text: &str) -> Result<Vec<Acl>, String> {
+pub(super) fn parse(text: &str) -> Result<Vec<Acl>> {
     let parse_entry = |entry: &str| {
         let (scheme, rest) = entry.split_once(':')?;
         let (id, letters) = rest.rsplit_once(':')?;
@@ -31,7 +32,7 @@ pub(super) fn parse(text: &str) -> Result<Vec<Acl>, String> {
     }
     match text.get(begin..) {
         None => Ok(list),
-        Some(rest) => Err(format!("{rest} does not have the form scheme:id:perm, such as world:anyone:cdrwa")),
+        Some(rest) => Err(anyhow!("{rest} does not have the form scheme:id:perm, such as world:anyone:cdrwa")),
     }
 }
 

@@ -6,6 +6,7 @@ use super::options::{
 };
 use super::reconfig::{ReconfigRequest, client_config};
 use super::{access, quota, show};
+use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use std::io::Read;
 use znodes::{Acl, CreateMode, ErrorCode, Id, MultiOpResult, OpResponse, Permissions, WriteOp};
@@ -15,33 +16,7 @@ use zookeeper_wire::opcode;
 /// The znode that holds the ensemble configuration.
 pub(super) const CONFIG_PATH: &str = "/zookeeper/config";
 
-/// A command failure.
-pub(super) enum Failure {
-    /// A ready-made error message.
-    Message(String),
-    /// A server or connection error, with the affected path.
-    Client(ClientError, String),
-}
-
-impl Failure {
-    pub(super) fn message(self) -> String {
-        match self {
-            Failure::Message(message) => message,
-            Failure::Client(ClientError::Rejected(code), path) => format!("{path}: {}", show::error(code)),
-            Failure::Client(ClientError::Connection(reason), path) => {
-                format!("{path}: {reason}; the operation may or may not have been applied")
-            }
-        }
-    }
-}
-
-type CommandResult = Result<(), Failure>;
-
-pub(super) async fn perform(
-    connection: &mut Connection,
-    connection_args: &ConnectionArgs,
-    action: &ZkSubcommand,
-) -> CommandResult {
+pub(super) async fn perform(connection: &mut Connection, connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Result<()> {
     match action {
         ZkSubcommand::Ls { path, recursive: false } => {
             let (names, _) = connection.children(path, false).await.map_err(failure_at(path))?;
@@ -95,14 +70,14 @@ pub(super) async fn perform(
     }
 }
 
-async fn create(connection: &mut Connection, connection_args: &ConnectionArgs, options: &CreateArgs) -> CommandResult {
+async fn create(connection: &mut Connection, connection_args: &ConnectionArgs, options: &CreateArgs) -> Result<()> {
     let path = &options.path;
     if options.parents {
         for (end, _) in path.match_indices('/').skip(1) {
             match connection.write(create_op(&path[..end], Bytes::new(), CreateMode::Persistent { sequential: false })).await {
                 Ok(_) => {}
                 Err(ClientError::Rejected(code)) if code == ErrorCode::NodeExists.number() => {}
-                Err(error) => return Err(Failure::Client(error, path[..end].to_owned())),
+                Err(error) => return Err(failure_at(&path[..end])(error)),
             }
         }
     }
@@ -140,7 +115,7 @@ pub(super) fn create_op(path: &str, data: Bytes, mode: CreateMode) -> WriteOp {
     }
 }
 
-async fn acl(connection: &mut Connection, connection_args: &ConnectionArgs, action: &AclAction) -> CommandResult {
+async fn acl(connection: &mut Connection, connection_args: &ConnectionArgs, action: &AclAction) -> Result<()> {
     match action {
         AclAction::Get { path } => {
             let (acl, stat) = connection.acl(path).await.map_err(failure_at(path))?;
@@ -162,7 +137,7 @@ async fn acl(connection: &mut Connection, connection_args: &ConnectionArgs, acti
     }
 }
 
-async fn quotas(connection: &mut Connection, connection_args: &ConnectionArgs, action: &QuotaAction) -> CommandResult {
+async fn quotas(connection: &mut Connection, connection_args: &ConnectionArgs, action: &QuotaAction) -> Result<()> {
     match action {
         QuotaAction::List { path } => {
             let mut found = Vec::new();
@@ -180,7 +155,7 @@ async fn quotas(connection: &mut Connection, connection_args: &ConnectionArgs, a
                 }
                 print(&show::quotas(&[(path.clone(), quota.0, quota.1)], connection_args.json))
             }
-            Err(quota::Failure::Message(reason)) => Err(Failure::Message(reason)),
+            Err(quota::Failure::Message(reason)) => Err(anyhow!(reason)),
             Err(quota::Failure::Client(error)) => Err(failure_at(path)(error)),
         },
         QuotaAction::Delete { path, count, bytes, hard_count, hard_bytes } => {
@@ -188,32 +163,29 @@ async fn quotas(connection: &mut Connection, connection_args: &ConnectionArgs, a
             let keys: Vec<&str> = flags.filter(|(_, is_set)| **is_set).map(|((_, key), _)| *key).collect();
             match quota::delete(connection, path, &keys).await.map_err(failure_at(path))? {
                 true => print(&show::changed(path, connection_args.json)),
-                false => Err(Failure::Message(format!("{path} has no quota"))),
+                false => Err(anyhow!("{path} has no quota")),
             }
         }
     }
 }
 
-async fn multi(connection: &mut Connection, connection_args: &ConnectionArgs, operations: &[MultiOperation]) -> CommandResult {
+async fn multi(connection: &mut Connection, connection_args: &ConnectionArgs, operations: &[MultiOperation]) -> Result<()> {
     let mut from_stdin = Vec::new();
     if operations.is_empty() {
         let bytes = data_or_stdin(None)?;
         let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
         if is_malformed {
-            return Err(Failure::Message("multi: input is not valid UTF-8; no operations were applied".to_owned()));
+            bail!("multi: input is not valid UTF-8; no operations were applied");
         }
         for (line_index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
-            from_stdin.push(
-                super::options::operation(line)
-                    .map_err(|reason| Failure::Message(format!("line {}: {reason}", line_index + 1)))?,
-            );
+            from_stdin.push(super::options::operation(line).with_context(|| format!("line {}", line_index + 1))?);
         }
     }
     let ops: Vec<WriteOp> = operations.iter().chain(&from_stdin).map(write_op).collect();
     let paths: Vec<String> = ops.iter().map(|op| path_of(op).to_owned()).collect();
     let reply = connection.write(WriteOp::Multi(ops)).await.map_err(failure_at("multi"))?;
     let ReplyBody::Response(OpResponse::Multi(results)) = reply else {
-        return Err(Failure::Message(format!("multi: {}", super::calls::UNEXPECTED_REPLY)));
+        bail!("multi: {}", super::calls::UNEXPECTED_REPLY);
     };
     // Ops before the failed one have code 0, and later ones report a runtime inconsistency (Java: `DataTree.processTxn`).
     let failed = results.iter().position(|result| matches!(result, MultiOpResult::Failed { code } if *code != 0));
@@ -221,11 +193,7 @@ async fn multi(connection: &mut Connection, connection_args: &ConnectionArgs, op
         && let MultiOpResult::Failed { code } = results[index]
     {
         let path = paths.get(index).map_or("", String::as_str);
-        return Err(Failure::Message(format!(
-            "operation {} ({path}): {}; no operations were applied",
-            index + 1,
-            show::error(code)
-        )));
+        bail!("operation {} ({path}): {}; no operations were applied", index + 1, show::error(code));
     }
     let created = results.into_iter().filter_map(|result| match result {
         MultiOpResult::Done { response: OpResponse::Created { path, .. }, .. } => Some(path),
@@ -253,7 +221,7 @@ fn path_of(op: &WriteOp) -> &str {
     }
 }
 
-async fn config(connection: &mut Connection, connection_args: &ConnectionArgs, options: &ConfigArgs) -> CommandResult {
+async fn config(connection: &mut Connection, connection_args: &ConnectionArgs, options: &ConfigArgs) -> Result<()> {
     loop {
         let (data, stat) = connection.data(CONFIG_PATH, options.watch).await.map_err(failure_at(CONFIG_PATH))?;
         let list = String::from_utf8_lossy(data.as_deref().unwrap_or_default()).into_owned();
@@ -266,7 +234,7 @@ async fn config(connection: &mut Connection, connection_args: &ConnectionArgs, o
     }
 }
 
-async fn reconfig(connection: &mut Connection, connection_args: &ConnectionArgs, options: &ReconfigArgs) -> CommandResult {
+async fn reconfig(connection: &mut Connection, connection_args: &ConnectionArgs, options: &ReconfigArgs) -> Result<()> {
     let joined = |items: &[String]| (!items.is_empty()).then(|| items.join(","));
     let change = ReconfigRequest {
         add: joined(&options.add),
@@ -275,36 +243,38 @@ async fn reconfig(connection: &mut Connection, connection_args: &ConnectionArgs,
         file: options.file.as_deref(),
         version: options.version.as_deref(),
     };
-    let request = change.request().map_err(Failure::Message)?;
+    let request = change.request()?;
     let (list, stat) = connection.reconfigure(request).await.map_err(|error| match error {
         ClientError::Rejected(code) if code == ErrorCode::Unimplemented.number() => {
-            Failure::Message("reconfig is not supported by a standalone server".to_owned())
+            anyhow!("reconfig is not supported by a standalone server")
         }
-        ClientError::Rejected(code) if code == ErrorCode::BadArguments.number() => Failure::Message(
+        ClientError::Rejected(code) if code == ErrorCode::BadArguments.number() => anyhow!(
             "the new membership is invalid: --add takes server.ID=HOST:PORT:PORT, followed by ;CLIENT_PORT or ;;SECURE_PORT if \
              all current lines have a client address or Java leads; a server's ports must differ, and enough participants must remain"
-                .to_owned(),
         ),
         error => failure_at("reconfig")(error),
     })?;
     print(&show::config(&String::from_utf8_lossy(&list), options.stat.then_some(&stat), connection_args.json))
 }
 
-fn failure_at(path: &str) -> impl Fn(ClientError) -> Failure {
-    move |error| Failure::Client(error, path.to_owned())
+/// Describes a server or connection error that affects `path`.
+pub(super) fn failure_at(path: &str) -> impl Fn(ClientError) -> anyhow::Error {
+    move |error| match error {
+        ClientError::Rejected(code) => anyhow!("{path}: {}", show::error(code)),
+        ClientError::Connection(reason) => anyhow!("{path}: {reason}; the operation may or may not have been applied"),
+    }
 }
 
-fn data_or_stdin(data: Option<&str>) -> Result<Bytes, Failure> {
+fn data_or_stdin(data: Option<&str>) -> Result<Bytes> {
     if let Some(data) = data {
         return Ok(Bytes::copy_from_slice(data.as_bytes()));
     }
     let mut input = Vec::new();
-    std::io::stdin().read_to_end(&mut input).map_err(|error| Failure::Message(format!("cannot read standard input: {error}")))?;
+    std::io::stdin().read_to_end(&mut input).context("cannot read standard input")?;
     Ok(Bytes::from(input))
 }
 
 /// Writes to stdout. Fails if the reader has closed the pipe.
-pub(super) fn print(output: &(impl AsRef<[u8]> + ?Sized)) -> CommandResult {
-    cli::text::write_stdout(output.as_ref())
-        .map_err(|error| Failure::Message(format!("cannot write to standard output: {error}")))
+pub(super) fn print(output: &(impl AsRef<[u8]> + ?Sized)) -> Result<()> {
+    cli::text::write_stdout(output.as_ref()).context("cannot write to standard output")
 }

@@ -3,6 +3,7 @@
 use crate::connect_string::ConnectString;
 use crate::options::ConnectionArgs;
 use crate::tree::{ServerReply, TreeClient};
+use anyhow::{Context, Result, anyhow};
 use clap::{Args, FromArgMatches};
 use tokio::runtime::{Builder, Runtime};
 use znodes::{QueryOp, WriteOp};
@@ -18,16 +19,16 @@ pub struct BatchClient {
 
 impl BatchClient {
     /// Connects with the options and the environment variables of `quorate zk`. Kerberos settings may re-execute the process.
-    pub fn connect(arguments: &[String]) -> Result<BatchClient, String> {
+    pub fn connect(arguments: &[String]) -> Result<BatchClient> {
         let parser = ConnectionArgs::augment_args(clap::Command::new("quorate").no_binary_name(true).disable_help_flag(true));
         let parsed = parser.try_get_matches_from(arguments).and_then(|matches| ConnectionArgs::from_arg_matches(&matches));
-        let args = parsed.map_err(|error| error.to_string().trim_start_matches("error: ").trim_end().to_owned())?;
+        let args = parsed.map_err(|error| anyhow!("{}", error.to_string().trim_start_matches("error: ").trim_end()))?;
         let args = args.with_variables()?.load()?;
         let has_credentials =
             args.digest.is_some() || args.security.sasl.is_some() || args.auth.iter().any(|auth| auth.scheme == "digest");
 
         let runtime = Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?;
+        let runtime = runtime.context("cannot start the async runtime")?;
         let connect_string = ConnectString { servers: crate::servers(&args), chroot: String::new() };
         let tree = runtime.block_on(TreeClient::open(&connect_string, &args))?;
 
@@ -48,24 +49,24 @@ impl BatchClient {
     }
 
     /// Waits until the server has caught up with its leader.
-    pub fn sync(&mut self) -> Result<(), String> {
+    pub fn sync(&mut self) -> Result<()> {
         let reply = self.read_all([QueryOp::Sync { path: Some("/".to_owned()) }])?.remove(0);
-        reply.map(drop).map_err(|error| error.message())
+        reply.map(drop).map_err(|error| anyhow!(error.message()))
     }
 
-    pub fn read_all(&mut self, ops: impl IntoIterator<Item = QueryOp>) -> Result<Vec<ServerReply>, String> {
+    pub fn read_all(&mut self, ops: impl IntoIterator<Item = QueryOp>) -> Result<Vec<ServerReply>> {
         let mut calls: Vec<_> = ops.into_iter().map(|op| RequestWithHeader::read(0, op, false)).collect();
         self.runtime.block_on(self.tree.send_batch(&mut calls))
     }
 
     /// After a connection loss, all writes are sent again.
-    pub fn write_all(&mut self, ops: impl IntoIterator<Item = WriteOp>) -> Result<Vec<ServerReply>, String> {
+    pub fn write_all(&mut self, ops: impl IntoIterator<Item = WriteOp>) -> Result<Vec<ServerReply>> {
         let mut calls: Vec<_> = ops.into_iter().map(|op| RequestWithHeader::write(0, op)).collect();
         self.runtime.block_on(self.tree.send_batch(&mut calls))
     }
 
     /// Raises a node's sequence counter by at least `lag`. The inner error is the server's rejection.
-    pub fn raise_counter(&mut self, path: &str, lag: u32) -> Result<Result<(), String>, String> {
+    pub fn raise_counter(&mut self, path: &str, lag: u32) -> Result<Result<()>> {
         self.runtime.block_on(crate::copy::raise_counter(&mut self.tree, path, lag, || ()))
     }
 

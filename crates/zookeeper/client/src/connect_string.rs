@@ -1,5 +1,6 @@
 //! ZooKeeper connect strings: `host:port[,host:port…][/path]`.
 
+use anyhow::{Result, anyhow, bail};
 use std::fmt;
 
 const DEFAULT_PORT: &str = "2181";
@@ -14,18 +15,18 @@ pub struct ConnectString {
 
 impl ConnectString {
     /// Parses a connect string, which must list at least one server.
-    pub(super) fn parse(text: &str) -> Result<ConnectString, String> {
+    pub(super) fn parse(text: &str) -> Result<ConnectString> {
         let (hosts, chroot) = text.find('/').map_or((text, ""), |at| text.split_at(at));
         let has_port =
             |host: &str| host.rsplit_once(':').is_some_and(|(before, _)| !before.contains(':') || before.ends_with(']'));
         let server = |host: &str| if has_port(host) { host.to_owned() } else { format!("{host}:{DEFAULT_PORT}") };
         let servers: Vec<String> = hosts.split(',').map(str::trim).filter(|host| !host.is_empty()).map(server).collect();
         if servers.is_empty() {
-            return Err(format!("no server in connect string {text}: expected HOST:PORT or HOST:PORT/PATH"));
+            bail!("no server in connect string {text}: expected HOST:PORT or HOST:PORT/PATH");
         }
         let chroot = chroot.trim_end_matches('/').to_owned();
         if chroot.contains("//") {
-            return Err(format!("invalid chroot {chroot}: expected a path such as /a/b"));
+            bail!("invalid chroot {chroot}: expected a path such as /a/b");
         }
         Ok(ConnectString { servers, chroot })
     }
@@ -50,11 +51,11 @@ impl fmt::Display for ConnectString {
 }
 
 /// Parses one element of `--servers`.
-pub(super) fn server(text: &str) -> Result<String, String> {
+pub(super) fn server(text: &str) -> Result<String> {
     match text.trim() {
-        text if text.contains("://") => Err("expected HOST:PORT without a scheme; --tls selects TLS".to_owned()),
+        text if text.contains("://") => Err(anyhow!("expected HOST:PORT without a scheme; --tls selects TLS")),
         text if text.contains('/') => {
-            Err("expected HOST:PORT without a chroot; prepend the chroot to each path instead".to_owned())
+            Err(anyhow!("expected HOST:PORT without a chroot; prepend the chroot to each path instead"))
         }
         text if text.is_empty() || (text.contains(':') && !text.ends_with(']')) => Ok(text.to_owned()),
         host => Ok(format!("{host}:{DEFAULT_PORT}")),
@@ -79,7 +80,7 @@ mod tests {
         ] {
             let expected =
                 ConnectString { servers: servers.iter().map(|&server| server.to_owned()).collect(), chroot: chroot.to_owned() };
-            assert_eq!(ConnectString::parse(text), Ok(expected));
+            assert_eq!(ConnectString::parse(text).unwrap(), expected);
         }
         assert!(ConnectString::parse("/a").is_err() && ConnectString::parse("a:1/b//c").is_err());
     }
@@ -87,7 +88,10 @@ mod tests {
     #[test]
     fn server_has_a_default_port_but_no_scheme_or_chroot() {
         assert_eq!(["zoo1", " a:1", "[::1]"].map(|text| server(text).unwrap()), ["zoo1:2181", "a:1", "[::1]:2181"]);
-        assert!(server("http://a:1").unwrap_err().contains("scheme") && server("a:1/kafka").unwrap_err().contains("chroot"));
+        assert!(
+            server("http://a:1").unwrap_err().to_string().contains("scheme")
+                && server("a:1/kafka").unwrap_err().to_string().contains("chroot")
+        );
     }
 
     #[test]

@@ -97,7 +97,7 @@ impl Connection {
         session_timeout: Duration,
         last_zxid: i64,
     ) -> Result<Connection, ClientError> {
-        let transport = encryption.transport().map_err(ClientError::Connection)?;
+        let transport = encryption.transport().map_err(|error| ClientError::Connection(format!("{error:#}")))?;
         Connection::handshake_over(address, &transport, session, session_timeout, last_zxid).await
     }
 
@@ -323,7 +323,7 @@ impl Connection {
             FrameFromServer::Reply { xid, zxid, reply } => {
                 self.last_zxid = self.last_zxid.max(zxid);
                 self.pending_pings = 0;
-                Ok(call.filter(|call| call.xid == xid).map(|_| reply))
+                Ok(call.is_some_and(|call| call.xid == xid).then_some(reply))
             }
         }
     }

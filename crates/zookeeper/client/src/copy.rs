@@ -23,6 +23,7 @@ pub(crate) use options::CopyArgs;
 use super::actions::{self, print};
 use super::options::ConnectionArgs;
 use super::tree::TreeClient;
+use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use cli::signals::Signals;
 use progress::CopyProgress;
@@ -81,12 +82,12 @@ struct Copier {
     progress: CopyProgress,
 }
 
-pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) -> Result<(), String> {
+pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) -> Result<()> {
     if !connection_args.servers.is_empty() {
-        return Err("copy does not accept --servers: specify the servers in FROM and TO".to_owned());
+        bail!("copy does not accept --servers: specify the servers in FROM and TO");
     }
     let overlaps = options.from.overlaps(&options.to);
-    let into_itself = || Err(format!("{} and {} overlap: a tree cannot be copied into itself", options.from, options.to));
+    let into_itself = || Err(anyhow!("{} and {} overlap: a tree cannot be copied into itself", options.from, options.to));
     if overlaps && options.from.shares_server(&options.to) {
         return into_itself();
     }
@@ -123,30 +124,30 @@ pub(super) async fn run(options: &CopyArgs, connection_args: &ConnectionArgs) ->
             copier.target.disconnect();
             tokio::select! {
                 result = copier.finish(options) => result?,
-                () = signals.wait_for_shutdown() => return Err(copier.progress.interrupted_message()),
+                () = signals.wait_for_shutdown() => bail!(copier.progress.interrupted_message()),
             }
         }
-        None => return Err(copier.progress.interrupted_message()),
+        None => bail!(copier.progress.interrupted_message()),
     }
     copier.source.close().await;
     copier.target.close().await;
-    print(&copier.progress.summary(options.dry_run)).map_err(actions::Failure::message)?;
+    print(&copier.progress.summary(options.dry_run))?;
     copier.progress.failed()
 }
 
 impl Copier {
     /// A missing source root is a usage error, not an empty tree.
-    async fn check_source_root(&mut self, options: &CopyArgs) -> Result<(), String> {
+    async fn check_source_root(&mut self, options: &CopyArgs) -> Result<()> {
         let root = self.source.absolute_path("");
         let found = self.source.connection().await?.exists(&root, false).await;
-        match found.map_err(|error| actions::Failure::Client(error, root.clone()).message())? {
+        match found.map_err(actions::failure_at(&root))? {
             Some(_) => Ok(()),
-            None => Err(format!("{}: node {root} does not exist", options.from.servers.join(","))),
+            None => Err(anyhow!("{}: node {root} does not exist", options.from.servers.join(","))),
         }
     }
 
     /// Detects the same ensemble under different addresses by comparing the czxid and ctime of top-level nodes.
-    async fn is_same_ensemble(&mut self) -> Result<bool, String> {
+    async fn is_same_ensemble(&mut self) -> Result<bool> {
         let list = QueryOp::GetChildren { path: "/".to_owned() };
         let replies = self.source.send_batch(&mut [RequestWithHeader::read(0, list, false)]).await?;
         let Some(Ok(ReplyBody::Response(OpResponse::Children { children, .. }))) = replies.into_iter().next() else {
@@ -170,7 +171,7 @@ impl Copier {
         }))
     }
 
-    async fn run_phases(&mut self, options: &CopyArgs) -> Result<(), String> {
+    async fn run_phases(&mut self, options: &CopyArgs) -> Result<()> {
         if !options.overwrite {
             self.walk().await?;
             self.progress.check_conflicts()?;
@@ -190,13 +191,13 @@ impl Copier {
         self.finish(options).await
     }
 
-    async fn finish(&mut self, options: &CopyArgs) -> Result<(), String> {
+    async fn finish(&mut self, options: &CopyArgs) -> Result<()> {
         self.converge(!options.no_counters).await?;
         if options.quotas { self.copy_quotas().await } else { Ok(()) }
     }
 
     /// Creates the ancestors of the target root.
-    async fn create_ancestors(&mut self) -> Result<(), String> {
+    async fn create_ancestors(&mut self) -> Result<()> {
         let root = self.target.absolute_path("");
         let ancestors = root.match_indices('/').map(|(end, _)| &root[..end]).filter(|path| !path.is_empty());
         let create = |path| actions::create_op(path, Bytes::new(), CreateMode::Persistent { sequential: false });
@@ -205,14 +206,14 @@ impl Copier {
             if let Err(error) = reply
                 && !error.is(ErrorCode::NodeExists)
             {
-                return Err(format!("cannot create the ancestors of {root}: {}", error.message()));
+                bail!("cannot create the ancestors of {root}: {}", error.message());
             }
         }
         Ok(())
     }
 
     /// Runs passes until the target matches the source. With `counters`, also advances the sequence counters.
-    async fn converge(&mut self, counters: bool) -> Result<(), String> {
+    async fn converge(&mut self, counters: bool) -> Result<()> {
         for pass in 0..PASSES_MAX {
             self.watch().await?;
             self.source.sync().await?;
@@ -236,11 +237,11 @@ impl Copier {
         if self.progress.stale == 0 && self.progress.failed().is_err() {
             return Ok(());
         }
-        Err(format!("after {PASSES_MAX} passes, {}; is another client writing to the target?", self.progress.differences()))
+        Err(anyhow!("after {PASSES_MAX} passes, {}; is another client writing to the target?", self.progress.differences()))
     }
 
     /// Keeps copying changes until canceled.
-    async fn follow(&mut self) -> Result<(), String> {
+    async fn follow(&mut self) -> Result<()> {
         loop {
             if self.watch_connection.is_none() {
                 sleep(POLL_INTERVAL).await;
@@ -263,7 +264,7 @@ impl Copier {
     }
 
     /// Sets a recursive watch on the source, if supported.
-    async fn watch(&mut self) -> Result<(), String> {
+    async fn watch(&mut self) -> Result<()> {
         if self.watch_connection.is_none() || !self.is_watching() {
             let is_supported = self.source.watch().await?;
             self.watch_connection = is_supported.then_some(self.source.connection_count());

@@ -2,6 +2,7 @@
 
 use super::connect_string::host;
 use super::variables;
+use anyhow::{Result, bail};
 use clap::Args;
 use cli::dev_endpoints::DevTlsFiles;
 use resolver::{Resolver, split_host_port};
@@ -54,16 +55,17 @@ impl ZkTlsArgs {
     }
 
     /// Loads the TLS files.
-    pub(super) fn transport(&self) -> Result<Transport, String> {
+    pub(super) fn transport(&self) -> Result<Transport> {
         let identity = match (self.cert.clone(), self.key.clone()) {
             (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
             (None, None) if !self.tls && !self.has_settings() => return Ok(Transport::Plaintext),
             (None, None) => None,
-            _ => return Err("--cert and --key must be specified together".to_owned()),
+            _ => bail!("--cert and --key must be specified together"),
         };
         let insecure_skip_verify = self.insecure_skip_tls_verify;
         let settings = Settings { identity, ca_file: self.cacert.clone(), insecure_skip_verify, ..Settings::default() };
-        Ok(Transport::Tls(Connector::new(settings, None).map_err(|error| error.to_string())?, HostCheck::DialedHost))
+        // The message of a TLS error already includes its source.
+        Ok(Transport::Tls(Connector::new(settings, None).map_err(anyhow::Error::msg)?, HostCheck::DialedHost))
     }
 
     pub(super) fn has_settings(&self) -> bool {

@@ -43,6 +43,7 @@ pub use tree::{ServerReply, TreeRequestError};
 pub use user::ZkUserArgs;
 pub use writes::write_node;
 
+use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use cli::dev_endpoints::{Product, select_dev};
 use connection::ConnectError;
@@ -67,7 +68,7 @@ pub fn run(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> ExitCode 
     }
     match connection_args.with_variables() {
         Ok(connection_args) => run_resolved(&connection_args, action),
-        Err(reason) => report_failure(action, &reason),
+        Err(error) => report_failure(action, &error),
     }
 }
 
@@ -84,17 +85,17 @@ fn run_resolved(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Exit
             }
             _ => runtime.block_on(execute(connection_args, action)).map(|()| ExitCode::SUCCESS),
         },
-        Err(error) => Err(format!("cannot start the async runtime: {error}")),
+        Err(error) => Err(error).context("cannot start the async runtime"),
     };
-    outcome.unwrap_or_else(|reason| report_failure(action, &reason))
+    outcome.unwrap_or_else(|error| report_failure(action, &error))
 }
 
-fn report_failure(action: &ZkSubcommand, reason: &str) -> ExitCode {
-    eprintln!("quorate zk: {reason}");
+fn report_failure(action: &ZkSubcommand, error: &anyhow::Error) -> ExitCode {
+    eprintln!("quorate zk: {error:#}");
     if matches!(action, ZkSubcommand::Status { check: true }) { health::EXIT_UNKNOWN.into() } else { ExitCode::FAILURE }
 }
 
-async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Result<(), String> {
+async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Result<()> {
     if let ZkSubcommand::Copy(options) = action {
         return copy::run(options, connection_args).await;
     }
@@ -106,38 +107,29 @@ async fn execute(connection_args: &ConnectionArgs, action: &ZkSubcommand) -> Res
         return snapshot::run(connection_args, action).await;
     }
     if let ZkSubcommand::Watch { path, recursive } = action {
-        return watch::watch(connection_args, path, *recursive).await.map_err(actions::Failure::message);
+        return watch::watch(connection_args, path, *recursive).await;
     }
     let mut connection = connect(connection_args).await?;
-    let result = match action {
+    if matches!(action, ZkSubcommand::Config(options) if options.watch) {
         // A watch has no timeout.
-        ZkSubcommand::Config(options) if options.watch => actions::perform(&mut connection, connection_args, action).await,
-        other => match tokio::time::timeout(
-            connection_args.request_timeout(),
-            actions::perform(&mut connection, connection_args, other),
-        )
-        .await
-        {
-            Ok(result) => result,
-            Err(_) => Err(actions::Failure::Message(format!(
-                "no response within {} s",
-                connection_args.request_timeout().as_secs_f64()
-            ))),
-        },
-    };
-    let outcome = result.map_err(|failure| failure.message());
-    if outcome.is_ok() {
-        connection.close().await;
+        actions::perform(&mut connection, connection_args, action).await?;
+    } else {
+        let timeout = connection_args.request_timeout();
+        match tokio::time::timeout(timeout, actions::perform(&mut connection, connection_args, action)).await {
+            Ok(result) => result?,
+            Err(_) => bail!("no response within {} s", timeout.as_secs_f64()),
+        }
     }
-    outcome
+    connection.close().await;
+    Ok(())
 }
 
 /// Opens a session on the first available server, retrying until the timeout.
-async fn connect(connection_args: &ConnectionArgs) -> Result<Connection, String> {
+async fn connect(connection_args: &ConnectionArgs) -> Result<Connection> {
     connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), 0).await.map_err(|error| match error {
-        ConnectError::AuthFailed(reason) => reason,
+        ConnectError::AuthFailed(reason) => anyhow!(reason),
         ConnectError::Unavailable(reason) => {
-            format!("{reason}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set --servers")
+            anyhow!("{reason}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set --servers")
         }
     })
 }

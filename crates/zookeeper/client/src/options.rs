@@ -10,6 +10,7 @@ use super::encryption::ZkTlsArgs;
 use super::security::{Security, SecurityArgs};
 use super::user::ZkUserArgs;
 use super::variables;
+use anyhow::{Context, Result, anyhow};
 use clap::{Arg, ArgMatches, Args, Command, Subcommand};
 use std::time::Duration;
 
@@ -70,7 +71,7 @@ impl ConnectionArgs {
     }
 
     /// Fills in the options that the command line omits. Its credentials and its TLS configuration replace the variables.
-    pub(crate) fn with_variables(&self) -> Result<ConnectionArgs, String> {
+    pub(crate) fn with_variables(&self) -> Result<ConnectionArgs> {
         let mut args = self.clone();
         let SecurityArgs { client_configuration, jaas, sasl } = &self.security_args;
         if self.user.user.is_some() || (self.digest.is_none() && self.auth.is_empty() && jaas.is_none() && sasl.is_none()) {
@@ -79,20 +80,22 @@ impl ConnectionArgs {
         if client_configuration.is_none() {
             args.encryption = self.encryption.or_variables();
         }
-        if let Some(listed) = variables::get("ENDPOINTS").filter(|_| self.servers.is_empty()) {
-            let servers = listed.split(',').filter(|address| !address.trim().is_empty()).map(server).collect::<Result<_, _>>();
-            args.default_servers = servers.map_err(|reason| format!("invalid QUORATE_ZK_ENDPOINTS {listed:?}: {reason}"))?;
+        if self.servers.is_empty()
+            && let Some(listed) = variables::get("ENDPOINTS")
+        {
+            let servers = listed.split(',').filter(|address| !address.trim().is_empty()).map(server).collect::<Result<_>>();
+            args.default_servers = servers.with_context(|| format!("invalid QUORATE_ZK_ENDPOINTS {listed:?}"))?;
         }
         Ok(args)
     }
 
     /// Reads the TLS and SASL files, which may re-execute the process, and only then prompts for a password.
-    pub(crate) fn load(&self) -> Result<ConnectionArgs, String> {
+    pub(crate) fn load(&self) -> Result<ConnectionArgs> {
         let security = self.security_args.load(&self.encryption)?;
         Ok(ConnectionArgs { security, digest: self.load_digest()?, ..self.clone() })
     }
 
-    pub(crate) fn load_digest(&self) -> Result<Option<String>, String> {
+    pub(crate) fn load_digest(&self) -> Result<Option<String>> {
         Ok(self.user.digest()?.or_else(|| self.digest.clone()))
     }
 }
@@ -227,25 +230,25 @@ pub struct CreateArgs {
 }
 
 /// Validates a node path. The error suggests a correction.
-fn path(text: &str) -> Result<String, String> {
+fn path(text: &str) -> Result<String> {
     if text == "/" {
         return Ok(text.to_owned());
     }
     let normalized = format!("/{}", text.trim_matches('/'));
     match text {
         _ if text == normalized => Ok(normalized),
-        "" => Err("path must start with /".to_owned()),
-        _ if !text.starts_with('/') => Err(format!("path must start with /; did you mean {normalized}?")),
-        _ => Err(format!("path must not end with /; did you mean {normalized}?")),
+        "" => Err(anyhow!("path must start with /")),
+        _ if !text.starts_with('/') => Err(anyhow!("path must start with /; did you mean {normalized}?")),
+        _ => Err(anyhow!("path must not end with /; did you mean {normalized}?")),
     }
 }
 
-pub(crate) fn identity(text: &str) -> Result<AuthCredentials, String> {
+pub(crate) fn identity(text: &str) -> Result<AuthCredentials> {
     match text.split_once(':') {
         Some((scheme, credentials)) if !scheme.is_empty() => {
             Ok(AuthCredentials { scheme: scheme.to_owned(), credentials: credentials.to_owned() })
         }
-        _ => Err("missing scheme: expected SCHEME:CREDENTIALS, such as digest:user:password".to_owned()),
+        _ => Err(anyhow!("missing scheme: expected SCHEME:CREDENTIALS, such as digest:user:password")),
     }
 }
 
@@ -256,10 +259,13 @@ mod tests {
     #[test]
     fn invalid_path_error_suggests_correction() {
         for valid in ["/", "/a", "/a/b"] {
-            assert_eq!(path(valid).as_deref(), Ok(valid));
+            assert_eq!(path(valid).unwrap(), valid);
         }
         for (invalid, normalized) in [("a", "/a"), ("a/b/", "/a/b"), ("/a/", "/a")] {
-            assert!(path(invalid).is_err_and(|error| error.ends_with(&format!("did you mean {normalized}?"))), "{invalid}");
+            assert!(
+                path(invalid).is_err_and(|error| error.to_string().ends_with(&format!("did you mean {normalized}?"))),
+                "{invalid}"
+            );
         }
         assert!(path("").is_err());
     }
@@ -267,7 +273,7 @@ mod tests {
     #[test]
     fn credentials_may_have_colons() {
         let expected = AuthCredentials { scheme: "digest".to_owned(), credentials: "bob:a:b".to_owned() };
-        assert_eq!(identity("digest:bob:a:b"), Ok(expected));
+        assert_eq!(identity("digest:bob:a:b").unwrap(), expected);
         assert!(identity("bob").is_err() && identity(":x").is_err());
     }
 }

@@ -1,5 +1,6 @@
 //! Builds a reconfig request, which changes the membership (Java: `ReconfigCommand`).
 
+use anyhow::{Context, Result, anyhow, bail};
 use std::path::Path;
 use zookeeper_wire::client::Reconfig;
 use zookeeper_wire::config::Ensemble;
@@ -16,33 +17,28 @@ pub(super) struct ReconfigRequest<'a> {
 }
 
 impl ReconfigRequest<'_> {
-    pub(super) fn request(self) -> Result<Reconfig, String> {
+    pub(super) fn request(self) -> Result<Reconfig> {
         let lowercase = |text: Option<String>| text.map(|text| text.to_lowercase());
-        let version = |text: &str| {
-            i64::from_str_radix(text, 16).map_err(|_| {
-                format!("invalid version {text}: expected hexadecimal, as in the version= line of the configuration")
-            })
-        };
         let members = match self.file {
-            Some(file) => Some(read(file)?),
+            Some(file) => Some(read(file).with_context(|| file.display().to_string())?),
             None => lowercase(self.members),
         };
-        Ok(Reconfig {
-            joining: lowercase(self.add),
-            leaving: lowercase(self.remove),
-            members,
-            from_version: self.version.map_or(Ok(-1), version)?,
-        })
+        let from_version = match self.version {
+            Some(text) => i64::from_str_radix(text, 16).map_err(|_| {
+                anyhow!("invalid version {text}: expected hexadecimal, as in the version= line of the configuration")
+            })?,
+            None => -1,
+        };
+        Ok(Reconfig { joining: lowercase(self.add), leaving: lowercase(self.remove), members, from_version })
     }
 }
 
-fn read(file: &Path) -> Result<String, String> {
-    let file_error = |reason: String| format!("{}: {reason}", file.display());
-    let bytes = cli::text::read(file).map_err(|error| file_error(error.to_string()))?;
-    let text = String::from_utf8(bytes).map_err(|_| file_error("not valid UTF-8".to_owned()))?;
-    let ensemble: Ensemble = text.parse().map_err(|line: zookeeper_wire::config::BadLine| file_error(line.to_string()))?;
+fn read(file: &Path) -> Result<String> {
+    let bytes = cli::text::read(file)?;
+    let text = String::from_utf8(bytes).map_err(|_| anyhow!("not valid UTF-8"))?;
+    let ensemble: Ensemble = text.parse().map_err(|line: zookeeper_wire::config::BadLine| anyhow!("{line}"))?;
     if ensemble.servers.is_empty() {
-        return Err(file_error("no servers found: expected lines such as server.1=HOST:PORT:PORT;CLIENT_PORT".to_owned()));
+        bail!("no servers found: expected lines such as server.1=HOST:PORT:PORT;CLIENT_PORT");
     }
     Ok(ensemble.to_string())
 }
@@ -87,10 +83,8 @@ mod tests {
         let version = |text| {
             ReconfigRequest { version: Some(text), ..ReconfigRequest::default() }.request().map(|request| request.from_version)
         };
-        assert_eq!(
-            (version("100000003"), ReconfigRequest::default().request().map(|request| request.from_version)),
-            (Ok(0x1_0000_0003), Ok(-1))
-        );
+        assert_eq!(version("100000003").unwrap(), 0x1_0000_0003);
+        assert_eq!(ReconfigRequest::default().request().unwrap().from_version, -1);
         assert!(version("zz").is_err());
     }
 }

@@ -37,6 +37,12 @@ impl Failure {
     }
 }
 
+impl From<anyhow::Error> for Failure {
+    fn from(error: anyhow::Error) -> Failure {
+        Failure::new(format!("{error:#}"))
+    }
+}
+
 /// Runs zkCli.sh. `arguments` excludes the program name.
 pub fn run(program: &str, arguments: &[String]) -> ExitCode {
     let result = parse_options(program, arguments).and_then(|(client, args)| {
@@ -55,7 +61,7 @@ pub fn run(program: &str, arguments: &[String]) -> ExitCode {
 
 /// Parses the global options. Returns the configured client and the remaining arguments.
 fn parse_options<'a>(program: &str, arguments: &'a [String]) -> Result<(Client, &'a [String]), Failure> {
-    let mut connect_string = ConnectString::parse("localhost").map_err(Failure::new)?;
+    let mut connect_string = ConnectString::parse("localhost")?;
     let (mut config_dir, mut file) = (None, None);
     let mut rest = arguments;
     while let [option, others @ ..] = rest
@@ -64,7 +70,7 @@ fn parse_options<'a>(program: &str, arguments: &'a [String]) -> Result<(Client, 
         let value = others.first().ok_or_else(|| Failure::new(format!("{option} needs a value")));
         rest = others.get(1..).unwrap_or_default();
         match name {
-            "server" => connect_string = ConnectString::parse(value?).map_err(Failure::new)?,
+            "server" => connect_string = ConnectString::parse(value?)?,
             // Ignored: the session ends with this process, so its timeout is always short. Connecting is limited by
             // `CONNECT_TIMEOUT`.
             "timeout" => _ = value?,

@@ -9,6 +9,7 @@ pub(super) use properties::ClientProperties;
 
 use super::encryption::{Transport, ZkTlsArgs};
 use super::sasl::Sasl;
+use anyhow::{Context, Result, bail};
 use clap::Args;
 use properties::{SASL_ENABLED, SASL_SECTION, SECURE, is_tls_setting};
 use std::path::PathBuf;
@@ -45,16 +46,16 @@ impl Security {
 
 impl SecurityArgs {
     /// The settings of `quorate zk`. May re-execute the process: see [`use_krb5_conf`].
-    pub(super) fn load(&self, tls: &ZkTlsArgs) -> Result<Security, String> {
+    pub(super) fn load(&self, tls: &ZkTlsArgs) -> Result<Security> {
         let properties = self.properties(&ClientProperties::default())?;
-        use_krb5_conf(&[&properties]).map_err(|error| error.to_string())?;
+        use_krb5_conf(&[&properties])?;
         SecurityArgs::default().load_side(self, Some(tls), properties)
     }
 
     /// Reads the configuration file, or returns `fallback` if there is none. A file inherits TLS from `fallback`.
-    pub(super) fn properties(&self, fallback: &ClientProperties) -> Result<ClientProperties, String> {
+    pub(super) fn properties(&self, fallback: &ClientProperties) -> Result<ClientProperties> {
         let Some(path) = &self.client_configuration else { return Ok(fallback.clone()) };
-        ClientProperties::default().with_file(path).map(|own| own.inherit_tls(fallback)).map_err(|error| error.to_string())
+        Ok(ClientProperties::default().with_file(path)?.inherit_tls(fallback))
     }
 
     /// The settings for one ensemble, whose own options take precedence over `shared` and `tls`. `None` disables TLS.
@@ -63,7 +64,7 @@ impl SecurityArgs {
         shared: &SecurityArgs,
         tls: Option<&ZkTlsArgs>,
         mut properties: ClientProperties,
-    ) -> Result<Security, String> {
+    ) -> Result<Security> {
         properties.print_warnings();
         let own_file = self.client_configuration.as_deref();
         let in_own_file = |key: &str| own_file.is_some_and(|path| properties.is_in_file(path, |name| name == key));
@@ -76,19 +77,19 @@ impl SecurityArgs {
             || (in_own_file(SASL_ENABLED) && properties.is_false(SASL_ENABLED));
         let transport = match tls {
             None => Transport::Plaintext,
-            Some(_) if has_own_tls => stores::transport(&properties).map_err(|error| error.to_string())?,
+            Some(_) if has_own_tls => stores::transport(&properties)?,
             Some(tls) => transport(tls, &mut properties)?,
         };
         let options = if has_own_sasl { self } else { shared };
         Ok(Security { transport, sasl: options.credentials(properties)? })
     }
 
-    fn credentials(&self, mut properties: ClientProperties) -> Result<Option<Sasl>, String> {
+    fn credentials(&self, mut properties: ClientProperties) -> Result<Option<Sasl>> {
         match (&self.sasl, &self.jaas) {
-            (Some(_), Some(_)) => return Err("--sasl and --jaas cannot be used together".to_owned()),
+            (Some(_), Some(_)) => bail!("--sasl and --jaas cannot be used together"),
             // Parsed here, because clap would quote an invalid value.
             (Some(text), None) => {
-                let (user, password) = text.split_once(':').ok_or("invalid SASL credentials: expected USER:PASSWORD")?;
+                let (user, password) = text.split_once(':').context("invalid SASL credentials: expected USER:PASSWORD")?;
                 return Ok(Some(Sasl::Digest { user: user.to_owned(), password: password.to_owned() }));
             }
             (None, Some(path)) => {
@@ -102,21 +103,21 @@ impl SecurityArgs {
         if properties.get(SASL_SECTION).is_none() {
             properties.set(SASL_SECTION, credentials::DEFAULT_SECTION, "--jaas");
         }
-        credentials::sasl(&properties).map_err(|error| error.to_string())
+        Ok(credentials::sasl(&properties)?)
     }
 }
 
-fn transport(tls: &ZkTlsArgs, properties: &mut ClientProperties) -> Result<Transport, String> {
+fn transport(tls: &ZkTlsArgs, properties: &mut ClientProperties) -> Result<Transport> {
     if !properties.has_tls_keys() && (tls.tls || tls.has_settings()) {
         return tls.transport();
     }
     if tls.has_settings() {
-        return Err("TLS options such as --cacert conflict with zookeeper.ssl.* in the configuration file; use only one".into());
+        bail!("TLS options such as --cacert conflict with zookeeper.ssl.* in the configuration file; use only one");
     }
     if tls.tls {
         properties.set(SECURE, "true", "--tls");
     }
-    stores::transport(properties).map_err(|error| error.to_string())
+    Ok(stores::transport(properties)?)
 }
 
 fn warn(message: &str) {

@@ -3,6 +3,7 @@
 mod transfer;
 
 use crate::ConnectionArgs;
+use anyhow::{Result, anyhow, bail};
 use clap::Subcommand;
 use cli::progress::{Progress, with_progress};
 use cli::scratch::ScratchDir;
@@ -37,10 +38,10 @@ pub enum SnapshotAction {
     },
 }
 
-pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Result<(), String> {
+pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Result<()> {
     let (text, json) = match action {
         SnapshotAction::Restore { data_dir: Some(_), .. } if !args.servers.is_empty() => {
-            return Err("--servers and --data-dir select different targets; pass only one".into());
+            bail!("--servers and --data-dir select different targets; pass only one");
         }
         SnapshotAction::Save { file } => describe(file, &save(args, file).await?, "Saved the snapshot "),
         SnapshotAction::Status { file } => describe(file, &with_progress("verifying the snapshot", || load(file))?, ""),
@@ -55,9 +56,7 @@ pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Resul
         SnapshotAction::Restore { file, data_dir: None } => {
             // A forgotten option must not replace the data of whichever ensemble runs on this machine.
             if args.servers.is_empty() {
-                return Err(
-                    "a restore replaces all data: name the ensemble with --servers, or a new directory with --data-dir".into()
-                );
+                bail!("a restore replaces all data: name the ensemble with --servers, or a new directory with --data-dir");
             }
             let _progress = Progress::start("restoring the snapshot");
             load(file)?;
@@ -69,13 +68,13 @@ pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Resul
     Ok(())
 }
 
-async fn save(args: &ConnectionArgs, file: &Path) -> Result<Tree, String> {
+async fn save(args: &ConnectionArgs, file: &Path) -> Result<Tree> {
     let (scratch, _progress) = (ScratchDir::beside(file)?, Progress::start("saving a snapshot"));
     let pieces = transfer::download(args).await?;
     let tree = Tree::restore_with(Settings::default(), &mut pieces.into_iter());
-    let mut tree = tree.map_err(|error| format!("the server sent an invalid snapshot: {error}"))?;
+    let mut tree = tree.map_err(|error| anyhow!("the server sent an invalid snapshot: {error}"))?;
     if tree.digest_mismatches().0 > 0 {
-        return Err("the snapshot does not match the server's digest; try another server".to_owned());
+        bail!("the snapshot does not match the server's digest; try another server");
     }
     tree.record_epoch_floor(epoch_floor(tree.applied().epoch, wall()));
     let written = write(&mut tree, &scratch)?;
@@ -85,41 +84,40 @@ async fn save(args: &ConnectionArgs, file: &Path) -> Result<Tree, String> {
 }
 
 /// Creates a server's `dataDir` from a snapshot file.
-pub fn create_data_dir(file: &Path, dir: &Path) -> Result<Position, String> {
+pub fn create_data_dir(file: &Path, dir: &Path) -> Result<Position> {
     let (mut tree, version_dir) = (load(file)?, dir.join("version-2"));
     let is_used = |name: &str| name != "myid" && name != "lost+found";
     let mut names =
         fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
     if let Some(name) = names.find(|name| is_used(name)) {
-        return Err(format!(
-            "{} is not empty: it contains `{name}`; move the old data away, or choose a new directory",
-            dir.display()
-        ));
+        bail!("{} is not empty: it contains `{name}`; move the old data away, or choose a new directory", dir.display());
     }
-    storage::Disk::real(dir).create_dir("").map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    storage::Disk::real(dir).create_dir("").map_err(|error| anyhow!("cannot create {}: {error}", dir.display()))?;
     // All servers must store the same floor, because a Java leader rejects one with a higher floor. Quorate adds the clock at startup.
     let floor = tree.recorded_epoch_floor().max(tree.applied().epoch);
     // The new ensemble has its own membership.
     tree.rebase(tree.applied(), &ConfigZnodeContent::default());
     let scratch = ScratchDir::inside_data_dir(dir)?;
     let written = write(&mut tree, &scratch)?;
-    mark_restored_above(&storage::Disk::real(scratch.path()), floor).map_err(|error| error.to_string())?;
+    mark_restored_above(&storage::Disk::real(scratch.path()), floor).map_err(anyhow::Error::msg)?;
     scratch.publish(written.parent().expect("the snapshot is in version-2"), &version_dir).map(|()| tree.applied())
 }
 
-fn write(tree: &mut Tree, scratch: &ScratchDir) -> Result<PathBuf, String> {
-    write_snapshot(scratch.path(), tree.applied(), tree.detached_snapshot(CHUNK_BYTES)).map_err(|error| error.to_string())
+fn write(tree: &mut Tree, scratch: &ScratchDir) -> Result<PathBuf> {
+    write_snapshot(scratch.path(), tree.applied(), tree.detached_snapshot(CHUNK_BYTES)).map_err(anyhow::Error::msg)
 }
 
 /// Reads a file and verifies its checksums. Its zxid is the highest that it mentions.
-fn load(file: &Path) -> Result<Tree, String> {
-    let mut reader = SnapshotReader::open_file(file).map_err(|error| error.to_string())?;
+fn load(file: &Path) -> Result<Tree> {
+    let mut reader = SnapshotReader::open_file(file).map_err(anyhow::Error::msg)?;
     let mut failure = None;
     let mut chunks = std::iter::from_fn(|| reader.next_chunk().map_err(|error| failure = Some(error)).ok()?).fuse();
     let tree = Tree::restore_with(Settings::default(), &mut chunks);
     chunks.for_each(drop);
-    failure.map_or(Ok(()), |error| Err(format!("{error}; use another snapshot")))?;
-    let mut tree = tree.map_err(|error| format!("{} is inconsistent: {error}; use another snapshot", file.display()))?;
+    if let Some(error) = failure {
+        bail!("{error}; use another snapshot");
+    }
+    let mut tree = tree.map_err(|error| anyhow!("{} is inconsistent: {error}; use another snapshot", file.display()))?;
     tree.rebase(tree.max_zxid(), &tree.config_node());
     Ok(tree)
 }

@@ -8,6 +8,7 @@ pub(crate) use survey::Survey;
 
 use super::encryption::{Transport, ZkTlsArgs};
 use super::options::{ConnectionArgs, ZkSubcommand};
+use anyhow::{Result, anyhow};
 use cli::table::Table;
 use health::{Contact, Verdict};
 use probe::exchange;
@@ -56,7 +57,7 @@ pub fn status_if_zookeeper(
 }
 
 /// Queries each server separately, so that one being down does not hide the others' status.
-pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Result<ExitCode, String> {
+pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Result<ExitCode> {
     let connection_args = &connection_args.load()?;
     let servers = super::servers(connection_args);
     let probes = probe_all(&servers, connection_args).await;
@@ -65,7 +66,7 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
         crate::top::name_dominants(survey, connection_args).await;
     }
     let verdict = survey.map(Survey::verdict);
-    let responses: Vec<_> = probes.iter().map(|probe| (&probe.address, probe.srvr.clone())).collect();
+    let responses: Vec<_> = probes.iter().map(|probe| (&probe.address, &probe.srvr)).collect();
     if connection_args.json {
         print!("{}", format_json(&responses, verdict.as_ref()));
     } else {
@@ -75,35 +76,35 @@ pub(super) async fn status(connection_args: &ConnectionArgs, check: bool) -> Res
             verdict.as_ref().map(|verdict| format!("\n{}", verdict.text())).unwrap_or_default()
         );
     }
-    if let Some(verdict) = verdict.filter(|_| check) {
+    if check && let Some(verdict) = verdict {
         return Ok(verdict.exit_code().into());
     }
     let failures: Vec<String> =
-        responses.iter().filter_map(|(server, response)| Some(format!("{server}: {}", response.as_ref().err()?))).collect();
+        responses.iter().filter_map(|(server, response)| Some(format!("{server}: {:#}", response.as_ref().err()?))).collect();
     match failures.len() {
         0 => Ok(ExitCode::SUCCESS),
         count if probes.iter().any(|probe| probe.is_listening && probe.srvr.is_err()) => {
-            Err(format!("{count} of {} servers reported no mode\n  {}", servers.len(), failures.join("\n  ")))
+            Err(anyhow!("{count} of {} servers reported no mode\n  {}", servers.len(), failures.join("\n  ")))
         }
-        count if count == servers.len() => Err(format!(
+        count if count == servers.len() => Err(anyhow!(
             "no server responded\n  {}\nis the ensemble running? Start a local one with `quorate dev --zookeeper`, or set \
              --servers",
             failures.join("\n  ")
         )),
-        count => Err(format!("{count} of {} servers did not respond\n  {}", servers.len(), failures.join("\n  "))),
+        count => Err(anyhow!("{count} of {} servers did not respond\n  {}", servers.len(), failures.join("\n  "))),
     }
 }
 
 /// Queries one server without TLS.
-pub async fn srvr(server: &str, timeout: Duration) -> Result<SrvrOutput, String> {
+pub async fn srvr(server: &str, timeout: Duration) -> Result<SrvrOutput> {
     parse_response(exchange(server, &Transport::Plaintext, b"srvr", timeout).await)
 }
 
-fn parse_response(response: io::Result<String>) -> Result<SrvrOutput, String> {
+fn parse_response(response: io::Result<String>) -> Result<SrvrOutput> {
     match response {
-        Ok(response) => parse(&response).ok_or_else(|| response.lines().next().unwrap_or("empty response").to_owned()),
-        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Err("connection refused".to_owned()),
-        Err(error) => Err(error.to_string()),
+        Ok(response) => parse(&response).ok_or_else(|| anyhow!("{}", response.lines().next().unwrap_or("empty response"))),
+        Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Err(anyhow!("connection refused")),
+        Err(error) => Err(anyhow::Error::msg(error)),
     }
 }
 
@@ -128,7 +129,7 @@ fn parse(response: &str) -> Option<SrvrOutput> {
     (!srvr.mode.is_empty()).then_some(srvr)
 }
 
-type SrvrOutputsByServer<'a> = [(&'a String, Result<SrvrOutput, String>)];
+type SrvrOutputsByServer<'a> = [(&'a String, &'a Result<SrvrOutput>)];
 
 fn format_table(responses: &SrvrOutputsByServer<'_>, condition: impl Fn(usize) -> &'static str) -> String {
     let mut table =
@@ -153,7 +154,7 @@ fn format_table(responses: &SrvrOutputsByServer<'_>, condition: impl Fn(usize) -
 
 fn format_json(responses: &SrvrOutputsByServer<'_>, verdict: Option<&Verdict>) -> String {
     let number = |text: &str| text.parse::<u64>().map_or(Value::Null, Value::from);
-    let to_json = |(server, response): &(&String, Result<SrvrOutput, String>)| match response {
+    let to_json = |(server, response): &(&String, &Result<SrvrOutput>)| match response {
         Ok(srvr) => {
             let latency: Vec<Value> =
                 srvr.latency.split('/').map(|part| part.parse::<f64>().map_or(Value::Null, Value::from)).collect();
@@ -168,7 +169,7 @@ fn format_json(responses: &SrvrOutputsByServer<'_>, verdict: Option<&Verdict>) -
                 "version": srvr.version,
             })
         }
-        Err(reason) => json!({ "server": server, "error": reason }),
+        Err(error) => json!({ "server": server, "error": format!("{error:#}") }),
     };
     let mut rows: Vec<Value> = responses.iter().map(to_json).collect();
     if let Some(verdict) = verdict {
@@ -189,7 +190,7 @@ mod tests {
         let srvr = parse(response).expect("valid srvr output");
         assert_eq!((srvr.mode.as_str(), srvr.version.as_str(), srvr.zxid.as_str()), ("follower", "3.9.3", "0x100000004"));
         let (server, down) = ("a:1".to_owned(), "b:1".to_owned());
-        let responses = [(&server, Ok(srvr)), (&down, Err("connection refused".to_owned()))];
+        let responses = [(&server, &Ok(srvr)), (&down, &Err(anyhow!("connection refused")))];
         let table = format_table(&responses, |_| "down");
         assert!(table.contains("a:1     follower  0x100000004  6      2            0            0/0.5/12"), "{table}");
         assert!(table.contains("b:1     down"), "{table}");

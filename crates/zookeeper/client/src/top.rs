@@ -2,9 +2,9 @@
 //!
 //! Both open a session on each server, so that every authentication scheme works.
 
-use crate::connection::ConnectError;
 use crate::status::{Survey, probe_all};
 use crate::{ClientError, Connection, ConnectionArgs, SESSION_TIMEOUT, Session, show};
+use anyhow::{Result, anyhow, bail};
 use std::time::Duration;
 use tokio::time::timeout;
 use usage::{ClusterReport, KeySyntax, NOT_AUTHORIZED, Query, TopArgs, VIRTUAL_NODE};
@@ -13,7 +13,7 @@ use znodes::ErrorCode;
 /// Default timeout for opening or closing a session, and for a name in the verdict.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
-pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<(), String> {
+pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<()> {
     let (mut report, given) = (ClusterReport::new(top_args, KeySyntax::Paths)?, crate::servers(args));
     let mut addresses = given.clone();
     if let Some(survey) = Survey::run(&probe_all(&given, args).await, args).await {
@@ -29,10 +29,10 @@ pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<(),
                 report.add(address, args.request_timeout(), async |query: &Query| send(&mut connection, query).await).await;
                 let _ = timeout(STEP_TIMEOUT, connection.close()).await;
             }
-            Err(reason) => report.add_failure(address, reason),
+            Err(error) => report.add_failure(address, error),
         }
     }
-    report.print(args.json)
+    Ok(report.print(args.json)?)
 }
 
 /// Adds the names that the caller may see. On any failure, the facts stay anonymous.
@@ -51,26 +51,29 @@ pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
     }
 }
 
-async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection, String> {
+async fn open(address: &str, args: &ConnectionArgs) -> Result<Connection> {
     let limit = args.timeout.unwrap_or(STEP_TIMEOUT);
     let opened = timeout(limit, crate::open(address, args, SESSION_TIMEOUT, &Session::default(), 0)).await;
-    let reason = |error: ConnectError| error.message().trim_start_matches(&format!("{address}: ")).to_owned();
-    opened.map_err(|_| format!("no session within {} ms", limit.as_millis()))?.map_err(reason)
+    match opened {
+        Ok(Ok(connection)) => Ok(connection),
+        Ok(Err(error)) => Err(anyhow!("{}", error.message().trim_start_matches(&format!("{address}: ")))),
+        Err(_) => Err(anyhow!("no session within {} ms", limit.as_millis())),
+    }
 }
 
-async fn send(connection: &mut Connection, query: &Query) -> Result<Vec<u8>, String> {
+async fn send(connection: &mut Connection, query: &Query) -> Result<Vec<u8>> {
     let path = format!("{VIRTUAL_NODE}{query}");
     let (data, stat) = connection.data(&path, false).await.map_err(|error| match error {
-        ClientError::Rejected(code) if code == ErrorCode::NoAuth.number() => NOT_AUTHORIZED.to_owned(),
+        ClientError::Rejected(code) if code == ErrorCode::NoAuth.number() => anyhow!(NOT_AUTHORIZED),
         ClientError::Rejected(code) if code == ErrorCode::NoNode.number() => {
-            "it runs Java ZooKeeper, which records no usage".to_owned()
+            anyhow!("it runs Java ZooKeeper, which records no usage")
         }
-        ClientError::Rejected(code) => show::error(code),
-        ClientError::Connection(reason) => reason,
+        ClientError::Rejected(code) => anyhow!(show::error(code)),
+        ClientError::Connection(reason) => anyhow!(reason),
     })?;
     // By default, any client can create nodes below /zookeeper.
     if stat.czxid != 0 {
-        return Err(format!("the node {path} hides the server's report: delete it, and restrict the ACL of /zookeeper"));
+        bail!("the node {path} hides the server's report: delete it, and restrict the ACL of /zookeeper");
     }
     Ok(data.unwrap_or_default().into())
 }

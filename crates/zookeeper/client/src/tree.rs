@@ -4,6 +4,7 @@ use super::connect_string::ConnectString;
 use super::connection::{ClientError, Connection, Session, WatchNotification};
 use super::options::ConnectionArgs;
 use super::{connect_after, show};
+use anyhow::{Result, anyhow};
 use std::collections::BTreeSet;
 use std::slice;
 use std::time::Duration;
@@ -53,7 +54,7 @@ pub(super) struct TreeClient {
 
 impl TreeClient {
     /// Connects to the servers in `connect_string`. Those in `connection_args` are ignored.
-    pub(super) async fn open(connect_string: &ConnectString, connection_args: &ConnectionArgs) -> Result<TreeClient, String> {
+    pub(super) async fn open(connect_string: &ConnectString, connection_args: &ConnectionArgs) -> Result<TreeClient> {
         let connection_args = ConnectionArgs { servers: connect_string.servers.clone(), ..connection_args.clone() };
         let mut tree = TreeClient {
             connect_string: connect_string.clone(),
@@ -83,10 +84,10 @@ impl TreeClient {
     }
 
     /// Returns the connection, connecting to an available server if needed.
-    pub(super) async fn connection(&mut self) -> Result<&mut Connection, String> {
+    pub(super) async fn connection(&mut self) -> Result<&mut Connection> {
         if self.connection.is_none() {
             let connected = connect_after(&self.connection_args, SESSION_TIMEOUT, &Session::default(), self.last_zxid).await;
-            self.connection = Some(connected.map_err(|error| format!("{}: {}", self.connect_string, error.message()))?);
+            self.connection = Some(connected.map_err(|error| anyhow!("{}: {}", self.connect_string, error.message()))?);
             self.connection_count += 1;
         }
         Ok(self.connection.as_mut().expect("connected above"))
@@ -105,7 +106,7 @@ impl TreeClient {
 
     /// Pipelines the requests and retries after a connection loss, so a write may be applied twice. Fails only if no server is
     /// available.
-    pub(super) async fn send_batch(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<ServerReply>, String> {
+    pub(super) async fn send_batch(&mut self, calls: &mut [RequestWithHeader]) -> Result<Vec<ServerReply>> {
         if calls.is_empty() {
             return Ok(Vec::new());
         }
@@ -117,7 +118,7 @@ impl TreeClient {
         for call in calls {
             match self.attempt(slice::from_mut(call), CONNECTION_LOSSES_MAX).await? {
                 Ok(reply) => replies.extend(reply),
-                Err(reason) => replies.push(Err(TreeRequestError::ConnectionLost(reason))),
+                Err(error) => replies.push(Err(error)),
             }
         }
         Ok(replies)
@@ -128,7 +129,7 @@ impl TreeClient {
         &mut self,
         calls: &mut [RequestWithHeader],
         attempts: usize,
-    ) -> Result<Result<Vec<ServerReply>, String>, String> {
+    ) -> Result<Result<Vec<ServerReply>, TreeRequestError>> {
         let mut last_error = String::new();
         for _ in 0..attempts {
             let connection = self.connection().await?;
@@ -144,23 +145,23 @@ impl TreeClient {
             }
             self.disconnect();
         }
-        Ok(Err(last_error))
+        Ok(Err(TreeRequestError::ConnectionLost(last_error)))
     }
 
     /// Waits until the server has caught up with its leader.
-    pub(super) async fn sync(&mut self) -> Result<(), String> {
+    pub(super) async fn sync(&mut self) -> Result<()> {
         let path = Some(self.absolute_path(""));
         self.send_batch(&mut [RequestWithHeader::read(0, QueryOp::Sync { path }, false)]).await.map(|_| ())
     }
 
     /// Watches the whole tree for the lifetime of the connection. Returns false if the server is older than 3.6 and lacks
     /// recursive watches.
-    pub(super) async fn watch(&mut self) -> Result<bool, String> {
+    pub(super) async fn watch(&mut self) -> Result<bool> {
         let request = RequestBody::AddWatch { path: self.absolute_path(""), mode: AddMode::PersistentRecursive };
         let replies = self.send_batch(&mut [RequestWithHeader { xid: 0, op: opcode::ADD_WATCH, request }]).await?;
         match replies.first() {
             Some(Err(error)) if error.is(ErrorCode::Unimplemented) => Ok(false),
-            Some(Err(error)) => Err(format!("{}: {}", self.connect_string, error.message())),
+            Some(Err(error)) => Err(anyhow!("{}: {}", self.connect_string, error.message())),
             _ => Ok(true),
         }
     }

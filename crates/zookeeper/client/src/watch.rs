@@ -3,10 +3,11 @@
 //! A watch is lost with its connection. After a reconnect it is set again, and missed changes are reconstructed from each node's
 //! czxid, mzxid and pzxid.
 
-use super::actions::{Failure, print};
+use super::actions::{failure_at, print};
 use super::connection::{ClientError, ConnectError, Connection, Session};
 use super::options::ConnectionArgs;
 use super::{SESSION_TIMEOUT, connect, connect_after, show};
+use anyhow::{Result, bail};
 use std::collections::VecDeque;
 use znodes::{AddMode, OpResponse, QueryOp, Stat, WatchEventKind};
 use zookeeper_wire::client::{ReplyBody, RequestBody, RequestWithHeader};
@@ -15,10 +16,9 @@ use zookeeper_wire::opcode;
 /// Maximum number of nodes per batch of requests.
 const BATCH_NODES_MAX: usize = 1000;
 
-pub(super) async fn watch(connection_args: &ConnectionArgs, path: &str, recursive: bool) -> Result<(), Failure> {
-    let to_failure = |error| Failure::Client(error, path.to_owned());
-    let mut connection = connect(connection_args).await.map_err(Failure::Message)?;
-    let (_, stat) = add_watch(&mut connection, path, recursive).await.map_err(to_failure)?;
+pub(super) async fn watch(connection_args: &ConnectionArgs, path: &str, recursive: bool) -> Result<()> {
+    let mut connection = connect(connection_args).await?;
+    let (_, stat) = add_watch(&mut connection, path, recursive).await.map_err(failure_at(path))?;
     let mut root_exists = stat.is_some();
     if !connection_args.json {
         eprintln!("watching {path}; press Ctrl-C to stop");
@@ -50,7 +50,7 @@ fn print_event(
     root_exists: &mut bool,
     event: WatchEventKind,
     path: &str,
-) -> Result<(), Failure> {
+) -> Result<()> {
     if path == root {
         match event {
             WatchEventKind::Created => *root_exists = true,
@@ -68,13 +68,13 @@ async fn resume_watch(
     recursive: bool,
     root_exists: &mut bool,
     last_zxid: i64,
-) -> Result<Connection, Failure> {
+) -> Result<Connection> {
     loop {
         // Retry without a time limit: the user wants to see the events that follow.
         let mut connection = match connect_after(connection_args, SESSION_TIMEOUT, &Session::default(), last_zxid).await {
             Ok(connection) => connection,
             Err(ConnectError::Unavailable(_)) => continue,
-            Err(ConnectError::AuthFailed(reason)) => return Err(Failure::Message(reason)),
+            Err(ConnectError::AuthFailed(reason)) => bail!(reason),
         };
         let found = match add_watch(&mut connection, path, recursive).await {
             Ok((_, None)) => Ok(if *root_exists { vec![(WatchEventKind::Deleted, path.to_owned())] } else { Vec::new() }),
@@ -95,7 +95,7 @@ async fn resume_watch(
                 }
                 return Ok(connection);
             }
-            Err(error @ ClientError::Rejected(_)) => return Err(Failure::Client(error, path.to_owned())),
+            Err(error @ ClientError::Rejected(_)) => return Err(failure_at(path)(error)),
             Err(ClientError::Connection(_)) => {}
         }
     }

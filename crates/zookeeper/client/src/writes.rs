@@ -3,6 +3,7 @@
 use super::actions::create_op;
 use super::connection::{ClientError, Connection};
 use super::{RETRY_DELAY, SESSION_TIMEOUT, show};
+use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
@@ -14,22 +15,22 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(1);
 const TOTAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sets a node's data on any available server, creating the node if needed. Blocks the calling thread.
-pub fn write_node(servers: Vec<String>, path: &str, data: &str) -> Result<(), String> {
+pub fn write_node(servers: Vec<String>, path: &str, data: &str) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| format!("cannot start the async runtime: {error}"))?.block_on(async {
+    runtime.context("cannot start the async runtime")?.block_on(async {
         let deadline = Instant::now() + TOTAL_TIMEOUT;
         loop {
             let mut last_error = "no servers specified".to_owned();
             for server in &servers {
                 match timeout(ATTEMPT_TIMEOUT, attempt(server, path, data)).await {
                     Ok(Ok(())) => return Ok(()),
-                    Ok(Err(ClientError::Rejected(code))) => return Err(show::error(code).to_owned()),
+                    Ok(Err(ClientError::Rejected(code))) => bail!(show::error(code)),
                     Ok(Err(ClientError::Connection(reason))) => last_error = reason,
                     Err(_) => last_error = format!("{server}: no response within {} s", ATTEMPT_TIMEOUT.as_secs()),
                 }
             }
             if Instant::now() >= deadline {
-                return Err(last_error);
+                bail!(last_error);
             }
             tokio::time::sleep(RETRY_DELAY).await;
         }

@@ -1,5 +1,6 @@
 //! Describes and runs one member process, for `quorate dev`, `quorate bench` and the tests.
 
+use anyhow::{Context, Result};
 use rustix::process::Signal;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -17,9 +18,9 @@ impl MemberProcess {
         MemberProcess { log: dir.join(format!("{name}.log")), child: None }
     }
 
-    pub fn spawn(&mut self, command: &mut Command) -> Result<(), String> {
+    pub fn spawn(&mut self, command: &mut Command) -> Result<()> {
         command.stdin(Stdio::null()).stdout(open_log(&self.log)?).stderr(open_log(&self.log)?);
-        self.child = Some(command.spawn().map_err(|error| format!("cannot run {}: {error}", command.get_program().display()))?);
+        self.child = Some(command.spawn().with_context(|| format!("cannot run {}", command.get_program().display()))?);
         Ok(())
     }
 
@@ -54,9 +55,9 @@ impl MemberProcess {
 }
 
 /// Opens a member's log for appending.
-pub fn open_log(path: &Path) -> Result<File, String> {
+pub fn open_log(path: &Path) -> Result<File> {
     let file = storage::permissions::open(File::options().create(true).append(true), path);
-    file.map_err(|error| format!("cannot write {}: {error}", path.display()))
+    file.with_context(|| format!("cannot write {}", path.display()))
 }
 
 /// The flags that name an etcd member and its data directory in `dir`. Each pair has the listen URL and the advertised URL.

@@ -3,6 +3,7 @@
 //! A process starts a copy of itself with [`isolate`]. The copy adds the hosts and their names, which disappear when it and its
 //! children exit. Addresses and routes are up to the caller. All functions block.
 
+use anyhow::{Context, Result, anyhow};
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -21,13 +22,13 @@ pub fn isolate(mut unshare: Command) -> Command {
 
 /// Creates a host whose `eth0` is connected to the new device `link` in this process's namespace. `options` apply to `eth0`, and
 /// `commands` are lines for [`ip`] that run on the host.
-pub fn add_host(dir: &Path, name: &str, link: &str, options: &str, commands: &str) -> Result<(), String> {
+pub fn add_host(dir: &Path, name: &str, link: &str, options: &str, commands: &str) -> Result<()> {
     let (namespace, pid) = (path(dir, name), std::process::id());
     overwrite(&namespace, "")?;
     let commands =
         format!("link add eth0 {options} type veth peer name {link} netns {pid}\nlink set lo up\nlink set eth0 up\n{commands}");
     execute(Command::new("unshare").arg(format!("--net={}", namespace.display())).args(["ip", "-batch", "-"]), &commands)
-        .map_err(|error| format!("cannot create host {name}: {error}"))?;
+        .with_context(|| format!("cannot create host {name}"))?;
     ip(&format!("link set dev {link} up\n"))
 }
 
@@ -37,7 +38,7 @@ pub fn path(dir: &Path, name: &str) -> PathBuf {
 }
 
 /// Makes `lines`, in the format of `/etc/hosts`, and `localhost` the only names that resolve.
-pub fn mount_names(dir: &Path, lines: &str) -> Result<(), String> {
+pub fn mount_names(dir: &Path, lines: &str) -> Result<()> {
     update_names(dir, lines)?;
     overwrite(&dir.join("nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n")?;
     for name in ["hosts", "nsswitch.conf"] {
@@ -54,32 +55,33 @@ pub fn mount_names(dir: &Path, lines: &str) -> Result<(), String> {
 }
 
 /// Replaces the lines with others of the same length. A concurrent lookup never finds the file truncated.
-pub fn update_names(dir: &Path, lines: &str) -> Result<(), String> {
+pub fn update_names(dir: &Path, lines: &str) -> Result<()> {
     let machine = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     overwrite(&dir.join("hosts"), &format!("{lines}127.0.0.1 localhost {}\n", machine.trim()))
 }
 
 /// Runs `ip` commands, one per line, in this process's namespace.
-pub fn ip(commands: &str) -> Result<(), String> {
+pub fn ip(commands: &str) -> Result<()> {
     let result = execute(Command::new("ip").args(["-batch", "-"]), commands);
-    result.map(drop).map_err(|error| format!("cannot configure the network with {commands:?}: {error}"))
+    result.map(drop).with_context(|| format!("cannot configure the network with {commands:?}"))
 }
 
 /// Runs a command with this standard input. Returns its standard output, or its standard error if it fails.
-pub fn execute(command: &mut Command, input: &str) -> Result<Vec<u8>, String> {
+pub fn execute(command: &mut Command, input: &str) -> Result<Vec<u8>> {
     let program = command.get_program().display().to_string();
-    let run_error = |error| format!("cannot run {program}: {error}");
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().map_err(run_error)?;
+    let run_error = || format!("cannot run {program}");
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().with_context(run_error)?;
     // If the command exits early, its own error is more useful.
     let _ = child.stdin.take().map(|mut stdin| stdin.write_all(input.as_bytes()));
-    let output = child.wait_with_output().map_err(run_error)?;
+    let output = child.wait_with_output().with_context(run_error)?;
     if output.status.success() {
         return Ok(output.stdout);
     }
-    Err(format!("{} ({})", String::from_utf8_lossy(&output.stderr).trim(), output.status))
+    Err(anyhow!("{} ({})", String::from_utf8_lossy(&output.stderr).trim(), output.status))
 }
 
-fn overwrite(path: &Path, text: &str) -> Result<(), String> {
+fn overwrite(path: &Path, text: &str) -> Result<()> {
     let file = File::options().write(true).create(true).truncate(false).open(path);
-    file.and_then(|mut file| file.write_all(text.as_bytes())).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    file.and_then(|mut file| file.write_all(text.as_bytes())).with_context(|| format!("cannot write {}", path.display()))
 }

@@ -1,5 +1,6 @@
 //! Arguments of the membership and maintenance commands.
 
+use anyhow::anyhow;
 use clap::{Args, Subcommand};
 
 #[derive(Subcommand)]
@@ -76,7 +77,7 @@ pub(crate) struct ScopeArgs {
     pub(crate) cluster: bool,
 }
 
-pub(crate) fn member_id(text: &str) -> Result<u64, String> {
+pub(crate) fn member_id(text: &str) -> anyhow::Result<u64> {
     u64::from_str_radix(text, 16)
-        .map_err(|_| format!("bad member ID arg (strconv.ParseUint: parsing {text:?}: invalid syntax), expecting ID in Hex"))
+        .map_err(|_| anyhow!("bad member ID arg (strconv.ParseUint: parsing {text:?}: invalid syntax), expecting ID in Hex"))
 }

@@ -7,6 +7,7 @@
 
 use super::words::split_once;
 use crate::error::{Error, Result};
+use anyhow::anyhow;
 use clap::{Arg, Command, FromArgMatches, Parser};
 use cli::nearest::nearest;
 use std::any::TypeId;
@@ -17,9 +18,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::time::Duration;
 
 /// Parses a request from standard input.
-pub(crate) fn parse_line<T: Parser>(words: &[OsString]) -> Result<T, String> {
+pub(crate) fn parse_line<T: Parser>(words: &[OsString]) -> anyhow::Result<T> {
     let root = T::command().name("etcdctl").no_binary_name(true).disable_help_flag(true);
-    CommandLine::split(&root, words).map_err(|error| error.message)?.parse(&root).map_err(|error| summary(&error))
+    CommandLine::split(&root, words)?.parse(&root).map_err(|error| anyhow!(summary(&error)))
 }
 
 /// Returns a parse error on one line, without the usage.

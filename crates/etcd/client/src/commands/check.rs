@@ -83,9 +83,9 @@ impl<'a> Check<'a> {
         bar.finish_and_clear();
         self.clean_up().await?;
         let mut passed = results.report_errors();
-        for verdict in results.verdicts(elapsed, writes_per_second) {
-            passed &= verdict.is_ok();
-            println!("{}", verdict.map_or_else(|failure| failure, |success| format!("PASS: {success}")));
+        for (is_met, line) in results.verdicts(elapsed, writes_per_second) {
+            passed &= is_met;
+            println!("{line}");
         }
         println!("{}", if passed { "PASS" } else { "FAIL" });
         Ok(passed)
@@ -98,7 +98,14 @@ impl<'a> Check<'a> {
             self.writers
         );
         let (start, bar) = (Instant::now(), ProgressBar::new(keys));
-        let results = self.write(512, 512, || (bar.position() < keys).then_some(start).inspect(|_| bar.inc(1))).await;
+        let schedule = || {
+            if bar.position() >= keys {
+                return None;
+            }
+            bar.inc(1);
+            Some(start)
+        };
+        let results = self.write(512, 512, schedule).await;
         let was_interrupted = bar.position() < keys;
         bar.finish_and_clear();
         let after = self.resident_bytes("after").await;
@@ -194,7 +201,8 @@ impl Results {
         self.errors.is_empty()
     }
 
-    fn verdicts(&self, elapsed: Duration, target_rate: u32) -> [Result<String, String>; 3] {
+    /// For each threshold, returns whether it is met, and the line to print.
+    fn verdicts(&self, elapsed: Duration, target_rate: u32) -> [(bool, String); 3] {
         let count = self.latencies.len() as f64;
         let (rate, slowest) = (count / elapsed.as_secs_f64(), self.latencies.iter().copied().fold(0.0, f64::max));
         let mean = self.latencies.iter().sum::<f64>() / count;
@@ -204,11 +212,10 @@ impl Results {
             (slowest <= 0.5, "Slowest request took", "Slowest request took too long:", format!("{slowest:.6}s")),
             (deviation <= 0.1, "Stddev is", "Stddev too high:", format!("{deviation:.6}s")),
         ]
-        .map(
-            |(passed, success, failure, value)| {
-                if passed { Ok(format!("{success} {value}")) } else { Err(format!("{failure} {value}")) }
-            },
-        )
+        .map(|(passed, success, failure, value)| {
+            let line = if passed { format!("PASS: {success} {value}") } else { format!("{failure} {value}") };
+            (passed, line)
+        })
     }
 }
 
@@ -225,7 +232,7 @@ mod tests {
             ([0.01, 0.3].repeat(5), [true, true, false]),
         ] {
             let verdicts = Results { latencies, ..Results::default() }.verdicts(Duration::from_secs(1), 10);
-            assert_eq!(verdicts.map(|verdict| verdict.is_ok()), expected);
+            assert_eq!(verdicts.map(|(passed, _)| passed), expected);
         }
     }
 }

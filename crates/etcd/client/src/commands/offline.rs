@@ -25,9 +25,10 @@ pub(crate) fn defragment(data_dir: &Path, timeout: Duration) -> Result {
 }
 
 pub(crate) fn migrate(data_dir: &Path, target: &str, force: bool, timeout: Duration) -> Result {
-    let version = Version::parse(&format!("{target}.0")).filter(|_| target.matches('.').count() == 1);
-    let version =
-        version.ok_or_else(|| Error::usage(format!(r#"wrong target version format, expected "X.Y", got {target:?}"#)))?;
+    let version = match Version::parse(&format!("{target}.0")) {
+        Some(version) if target.matches('.').count() == 1 => version,
+        _ => return Err(Error::usage(format!(r#"wrong target version format, expected "X.Y", got {target:?}"#))),
+    };
     if version.release() < (3, 5) {
         return Err(Error::usage(format!(r#"target version {target:?} not supported. Minimal "3.5""#)));
     }

@@ -2,6 +2,7 @@
 
 use crate::args::snapshot::{DataDirArgs, RecoverArgs};
 use crate::error::{Error, Result};
+use anyhow::anyhow;
 use etcd_migrate::data_dir::resolve_wal_dir;
 use etcd_migrate::import::required_version;
 use etcd_migrate::recover::{StoppedMemberSummary, inspect_last_member, recover_last_member};
@@ -22,11 +23,14 @@ pub(crate) fn to_etcd(args: &DataDirArgs) -> Result {
     cli::progress::with_progress("converting", || convert(args)).map(|report| println!("{report}")).map_err(Error::failed)
 }
 
-fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> Result<String, String> {
-    let wal_dir = wal_dir.as_deref().map_or(Ok(None), |directory| resolve_wal_dir(data_dir, directory))?;
-    let backup = convert_to_etcd(data_dir, wal_dir.as_deref()).map_err(|error| error.to_string())?;
+fn convert(DataDirArgs { data_dir, wal_dir }: &DataDirArgs) -> anyhow::Result<String> {
+    let wal_dir = match wal_dir {
+        Some(directory) => resolve_wal_dir(data_dir, directory)?,
+        None => None,
+    };
+    let backup = convert_to_etcd(data_dir, wal_dir.as_deref()).map_err(anyhow::Error::msg)?;
     let directory = data_dir.display();
-    let version = required_version(data_dir).map_err(|error| format!("cannot read the converted data: {error}"))?;
+    let version = required_version(data_dir).map_err(|error| anyhow!("cannot read the converted data: {error}"))?;
     let downgrade_note = if version > Version::V3_5 {
         " For an older Go etcd, first start Quorate again and run `quorate cluster-version downgrade`."
     } else {
@@ -55,10 +59,13 @@ fn quota_for(data_dir: &Path) -> Option<u64> {
     (size >= DEFAULT / 2).then(|| (size * 2).max(8 << 30))
 }
 
-fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &RecoverArgs) -> Result<String, String> {
-    let wal_dir = wal_dir.as_deref().map_or(Ok(None), |directory| resolve_wal_dir(data_dir, directory))?;
+fn recover(RecoverArgs { member: DataDirArgs { data_dir, wal_dir }, yes }: &RecoverArgs) -> anyhow::Result<String> {
+    let wal_dir = match wal_dir {
+        Some(directory) => resolve_wal_dir(data_dir, directory)?,
+        None => None,
+    };
     let action = if *yes { recover_last_member } else { inspect_last_member };
-    let summary = action(data_dir, wal_dir.as_deref()).map_err(|error| error.to_string())?;
+    let summary = action(data_dir, wal_dir.as_deref()).map_err(anyhow::Error::msg)?;
     let directory = data_dir.display();
     if summary.is_only_member() {
         let revisions = if *yes {

@@ -3,6 +3,7 @@
 use crate::args::snapshot::RestoreArgs;
 use crate::dialect::Dialect;
 use crate::error::{Error, Result};
+use anyhow::anyhow;
 use etcd_migrate::backend::GoFileError;
 use etcd_migrate::data_dir::resolve_wal_dir;
 use etcd_migrate::restore::{RestoreError, RestoreOptions, RestoreReport, RestoreTarget, RestoredFrom, restore};
@@ -37,16 +38,19 @@ fn describe(error: &RestoreError, dialect: Dialect) -> Error {
     })
 }
 
-fn restore_options(args: &RestoreArgs) -> Result<RestoreOptions, String> {
-    let initial_cluster = parse_initial_cluster(&args.initial_cluster).map_err(|error| format!("--initial-cluster {error}"))?;
+fn restore_options(args: &RestoreArgs) -> anyhow::Result<RestoreOptions> {
+    let initial_cluster = parse_initial_cluster(&args.initial_cluster).map_err(|error| anyhow!("--initial-cluster {error}"))?;
     let urls: Result<Vec<Url>, _> = args.initial_advertise_peer_urls.iter().map(|url| Url::parse(url)).collect();
     let data_dir = args.data_dir.clone().unwrap_or_else(|| PathBuf::from(format!("{}.etcd", args.name)));
-    let wal_dir = args.wal_dir.as_deref().map_or(Ok(None), |directory| resolve_wal_dir(&data_dir, directory))?;
+    let wal_dir = match &args.wal_dir {
+        Some(directory) => resolve_wal_dir(&data_dir, directory)?,
+        None => None,
+    };
     let member = RestoreTarget {
         wal_dir,
         initial_cluster,
         initial_cluster_token: args.initial_cluster_token.clone(),
-        initial_advertise_peer_urls: urls.map_err(|error| format!("--initial-advertise-peer-urls: {error}"))?,
+        initial_advertise_peer_urls: urls.map_err(|error| anyhow!("--initial-advertise-peer-urls: {error}"))?,
         name: args.name.clone(),
         data_dir,
     };

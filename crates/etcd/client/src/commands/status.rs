@@ -69,11 +69,13 @@ async fn report(ctx: &Context, check: bool) -> Result<(Option<u8>, Result)> {
         let json = endpoint.get_json("/quorate/facts", ctx.policy.query_timeout.unwrap_or(FACTS_TIMEOUT)).await?;
         serde_json::from_value::<ClusterFacts>(json).ok().filter(|cluster| !cluster.members.is_empty())
     };
+    let view_endpoints: &[Endpoint] = if needs_verdict { &client.endpoints } else { &[] };
     let (probes, views) = tokio::join!(
         join_all(client.endpoints.iter().map(|endpoint| Probe::run(ctx, &client, endpoint, timeout))),
-        join_all(client.endpoints.iter().filter(|_| needs_verdict).map(view)),
+        join_all(view_endpoints.iter().map(view)),
     );
-    let failures: Vec<_> = probes.iter().filter_map(|probe| probe.status.clone().err()).collect();
+    let failures: Vec<_> =
+        probes.iter().filter_map(|probe| probe.status.as_ref().err()).map(|error| format!("{error:#}")).collect();
     let outcome = match (failures.len(), probes.len()) {
         (0, _) => Ok(()),
         (down, total) if down == total => Err(ctx.policy.unavailable(&failures)),
@@ -154,7 +156,9 @@ async fn member_list(probes: &[Probe], timeout: Duration) -> Vec<pb::Member> {
 
 fn merge(cluster: &mut ClusterFacts, probe: &Probe, started: Instant) {
     let Some(mut report) = probe.member(&cluster.members) else { return };
-    if let Some(facts) = report.facts.as_mut().filter(|_| probe.started - started > SKEW_MAX) {
+    if let Some(facts) = &mut report.facts
+        && probe.started - started > SKEW_MAX
+    {
         facts.committed_earlier = None;
     }
     match cluster.members.iter_mut().find(|member| member.id == report.id) {

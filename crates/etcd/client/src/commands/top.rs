@@ -5,6 +5,7 @@ use crate::connection::Session;
 use crate::connection::endpoint::Endpoint;
 use crate::error::{Error, Result};
 use crate::output::Format;
+use anyhow::anyhow;
 use etcd_wire::pb::etcdserverpb::{self as pb, MemberListRequest, StatusResponse};
 use futures_util::future::join_all;
 use health::ClusterFacts;
@@ -31,14 +32,15 @@ pub(crate) async fn run(ctx: &Context, args: &TopArgs) -> Result {
     if seeds.is_empty() {
         // This explains missing or wrong credentials.
         client.connect().await?;
-        return Err(ctx.policy.unavailable(&probes.into_iter().filter_map(Result::err).collect::<Vec<_>>()));
+        let failures: Vec<_> = probes.into_iter().filter_map(Result::err).map(|error| format!("{error:#}")).collect();
+        return Err(ctx.policy.unavailable(&failures));
     }
     let members = members(&seeds, timeout).await;
     if members.iter().all(|member| member.peer_ur_ls.is_empty()) {
         eprintln!("Warning: no endpoint serves the member list; add a voting member to --endpoints to cover all members");
         for (endpoint, probe) in client.endpoints.iter().zip(&probes) {
-            if let Err(reason) = probe {
-                report.add_failure(endpoint.to_string(), reason.clone());
+            if let Err(error) = probe {
+                report.add_failure(endpoint.to_string(), error);
             }
         }
     }
@@ -46,7 +48,7 @@ pub(crate) async fn run(ctx: &Context, args: &TopArgs) -> Result {
         let name = if member.name.is_empty() { format!("{:x}", member.id) } else { member.name.clone() };
         match session {
             Ok(session) => report.add(name, ctx.policy.timeout, async |query: &Query| session.usage(query).await).await,
-            Err(reason) => report.add_failure(name, reason),
+            Err(error) => report.add_failure(name, error),
         }
     }
     report.print(format == Format::Json).map_err(Error::failed)
@@ -82,7 +84,7 @@ async fn members(seeds: &[Seed<'_>], timeout: Duration) -> Vec<pb::Member> {
     seeds.iter().map(|seed| pb::Member { id: member_id(seed.2), ..pb::Member::default() }).collect()
 }
 
-async fn connect(seeds: &[Seed<'_>], member: &pb::Member, timeout: Duration) -> Result<Session, String> {
+async fn connect(seeds: &[Seed<'_>], member: &pb::Member, timeout: Duration) -> anyhow::Result<Session> {
     if let Some(&(_, session, _)) = seeds.iter().find(|seed| member_id(seed.2) == member.id) {
         return Ok(session.clone());
     }
@@ -92,10 +94,10 @@ async fn connect(seeds: &[Seed<'_>], member: &pb::Member, timeout: Duration) -> 
         reason = match session.redial(&endpoint, timeout).await {
             Ok((session, status)) if member_id(&status) == member.id => return Ok(session),
             Ok(_) => format!("{endpoint} leads to another member; add this one to --endpoints"),
-            Err(reason) => format!("{endpoint}: {reason}"),
+            Err(error) => format!("{endpoint}: {error:#}"),
         };
     }
-    Err(reason)
+    Err(anyhow!(reason))
 }
 
 fn member_id(status: &StatusResponse) -> u64 {

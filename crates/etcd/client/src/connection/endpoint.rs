@@ -3,6 +3,7 @@
 use super::policy::{KeepAlive, Policy};
 use super::session::{Session, root_cause};
 use crate::args::options::{ConnectionArgs, TlsArgs};
+use anyhow::{Result, anyhow, bail};
 use cli::dev_endpoints::{DevEndpointsFile, Product, select_dev};
 use etcd_wire::pb::etcdserverpb::StatusResponse;
 use http_body_util::{BodyExt, Limited};
@@ -38,25 +39,29 @@ impl Endpoint {
     }
 
     /// Parses addresses of the form `[scheme://]host:port`. TLS files are read once, and only if they are needed.
-    pub fn parse_all(addresses: &[String], args: &TlsArgs) -> Result<Vec<Endpoint>, String> {
+    pub fn parse_all(addresses: &[String], args: &TlsArgs) -> Result<Vec<Endpoint>> {
         let urls = addresses.iter().map(|address| parse_url(address, args)).collect::<Result<Vec<_>, _>>()?;
         Endpoint::with_tls(urls, args, None)
     }
 
     /// Like [`Endpoint::parse_all`], but an invalid address fails only when it is dialed, so the others remain usable.
-    pub(crate) fn parse_leniently(args: &ConnectionArgs) -> Result<Vec<Endpoint>, String> {
+    pub(crate) fn parse_leniently(args: &ConnectionArgs) -> Result<Vec<Endpoint>> {
         let urls = args.endpoints.iter().map(|address| parse_url(address, &args.tls).unwrap_or_else(|_| address.clone()));
         Endpoint::with_tls(urls.collect(), &args.tls, args.server_name.as_ref())
     }
 
-    fn with_tls(urls: Vec<String>, args: &TlsArgs, server_name: Option<&String>) -> Result<Vec<Endpoint>, String> {
+    fn with_tls(urls: Vec<String>, args: &TlsArgs, server_name: Option<&String>) -> Result<Vec<Endpoint>> {
         let is_secure = |url: &String| url.starts_with("https://") || url.starts_with("unixs://");
-        let tls = urls.iter().any(is_secure).then(|| connector(args, server_name.cloned(), &["h2"])).transpose()?;
-        Ok(urls.into_iter().map(|url| Endpoint { tls: tls.clone().filter(|_| is_secure(&url)), url }).collect())
+        let tls = if urls.iter().any(is_secure) { Some(connector(args, server_name.cloned(), &["h2"])?) } else { None };
+        let endpoint = |url: String| {
+            let tls = if is_secure(&url) { tls.clone() } else { None };
+            Endpoint { url, tls }
+        };
+        Ok(urls.into_iter().map(endpoint).collect())
     }
 
     /// Like [`Endpoint::parse_all`], but falls back to a running `quorate dev`, and then to the default endpoint.
-    pub(super) fn discover(addresses: &[String], args: &TlsArgs) -> Result<Vec<Endpoint>, String> {
+    pub(super) fn discover(addresses: &[String], args: &TlsArgs) -> Result<Vec<Endpoint>> {
         let addresses: Vec<String> = addresses.iter().filter(|address| !address.is_empty()).cloned().collect();
         if !addresses.is_empty() {
             return Endpoint::parse_all(&addresses, args);
@@ -71,12 +76,12 @@ impl Endpoint {
     }
 
     /// Opens an unauthenticated gRPC channel.
-    pub async fn connect(&self, timeout: Duration) -> Result<Channel, String> {
+    pub async fn connect(&self, timeout: Duration) -> Result<Channel> {
         self.dial(timeout, None).await
     }
 
     /// Requests the member's status without authenticating. The timeout applies to each step.
-    pub async fn status(&self, timeout: Duration) -> Result<StatusResponse, String> {
+    pub async fn status(&self, timeout: Duration) -> Result<StatusResponse> {
         Session::anonymous(self.connect(timeout).await?, &Policy::QUORATE).status(timeout).await
     }
 
@@ -104,7 +109,7 @@ impl Endpoint {
         tokio::time::timeout(timeout, fetch).await.ok().flatten()
     }
 
-    pub(super) async fn dial(&self, timeout: Duration, keep_alive: Option<KeepAlive>) -> Result<Channel, String> {
+    pub(super) async fn dial(&self, timeout: Duration, keep_alive: Option<KeepAlive>) -> Result<Channel> {
         let origin = match socket_path(&self.url) {
             // As in clientv3, the file name serves as the host.
             Some(path) => Some(format!("http://{}", path.rsplit('/').next().unwrap_or(path)))
@@ -112,15 +117,15 @@ impl Endpoint {
                 .unwrap_or_else(|| "http://localhost".to_owned()),
             None => parse_url(&self.url, &TlsArgs::default())?,
         };
-        let mut builder = transport::Endpoint::from_shared(origin).map_err(|error| root_cause(&error))?;
+        let mut builder = transport::Endpoint::from_shared(origin).map_err(|error| anyhow!(root_cause(&error)))?;
         if let Some(KeepAlive { interval, timeout }) = keep_alive {
             builder = builder.http2_keep_alive_interval(interval).keep_alive_timeout(timeout);
         }
         let endpoint = self.clone();
         let connect = builder.connect_with_connector(tower::service_fn(move |uri| endpoint.clone().open_stream(uri, timeout)));
         match tokio::time::timeout(timeout, connect).await {
-            Ok(result) => result.map_err(|error| root_cause(&error)),
-            Err(_) => Err(format!("connection timed out after {} ms", timeout.as_millis())),
+            Ok(result) => result.map_err(|error| anyhow!(root_cause(&error))),
+            Err(_) => Err(anyhow!("connection timed out after {} ms", timeout.as_millis())),
         }
     }
 
@@ -148,20 +153,16 @@ impl Endpoint {
 }
 
 /// Creates a TLS connector for a member's HTTP/1.1 routes.
-pub fn http_connector(args: &TlsArgs) -> Result<Connector, String> {
+pub fn http_connector(args: &TlsArgs) -> Result<Connector> {
     connector(args, None, &["http/1.1"])
 }
 
-fn connector(
-    args: &TlsArgs,
-    server_name: Option<String>,
-    application_protocols: &'static [&'static str],
-) -> Result<Connector, String> {
+fn connector(args: &TlsArgs, server_name: Option<String>, application_protocols: &'static [&'static str]) -> Result<Connector> {
     let own = match (path(&args.cert), path(&args.key)) {
         (Some(certificate), Some(key)) => Some(CertificateAndKeyPaths { certificate, key }),
         (None, None) => None,
-        (Some(_), None) => return Err("--cert requires --key".to_owned()),
-        (None, Some(_)) => return Err("--key requires --cert".to_owned()),
+        (Some(_), None) => bail!("--cert requires --key"),
+        (None, Some(_)) => bail!("--key requires --cert"),
     };
     let (authorities, trust_any_server) = (path(&args.cacert), args.insecure_skip_tls_verify);
     let settings = Settings {
@@ -172,7 +173,8 @@ fn connector(
         server_name,
         ..Settings::default()
     };
-    Connector::new(settings, None).map_err(|error| error.to_string())
+    // The message of a TLS error already includes its source.
+    Connector::new(settings, None).map_err(anyhow::Error::msg)
 }
 
 fn path(file: &Option<String>) -> Option<PathBuf> {
@@ -183,7 +185,7 @@ fn socket_path(address: &str) -> Option<&str> {
     ["unix://", "unixs://", "unix:", "unixs:"].into_iter().find_map(|scheme| address.strip_prefix(scheme))
 }
 
-fn parse_url(address: &str, args: &TlsArgs) -> Result<String, String> {
+fn parse_url(address: &str, args: &TlsArgs) -> Result<String> {
     let wants_tls = args.imply_tls();
     if let Some(path) = socket_path(address) {
         return Ok(format!("{}://{path}", if wants_tls || address.starts_with("unixs:") { "unixs" } else { "unix" }));
@@ -195,7 +197,7 @@ fn parse_url(address: &str, args: &TlsArgs) -> Result<String, String> {
         (scheme @ ("http" | "https"), Some((host, port))) if port.parse::<u16>().is_ok() => {
             Ok(format!("{scheme}://{}:{port}", if host.is_empty() { "localhost" } else { host }))
         }
-        _ => Err(format!("invalid endpoint {address:?}: expected host:port, such as {DEFAULT_ENDPOINT}")),
+        _ => Err(anyhow!("invalid endpoint {address:?}: expected host:port, such as {DEFAULT_ENDPOINT}")),
     }
 }
 
@@ -218,10 +220,10 @@ mod tests {
             ("a:1", &with_ca, "https://a:1"),
             ("http://a:1/", &with_ca, "http://a:1"),
         ] {
-            assert_eq!(parse_url(address, args).as_deref(), Ok(url));
+            assert_eq!(parse_url(address, args).unwrap(), url);
         }
         for invalid in ["localhost", "ftp://a:1", "a:b"] {
-            assert!(parse_url(invalid, &plain).is_err_and(|error| error.contains("expected host:port")), "{invalid}");
+            assert!(parse_url(invalid, &plain).is_err_and(|error| error.to_string().contains("expected host:port")), "{invalid}");
         }
     }
 }

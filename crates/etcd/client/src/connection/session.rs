@@ -6,6 +6,7 @@ use super::transport::Transport;
 use crate::args::options::ConnectionArgs;
 use crate::error::Result;
 use crate::password;
+use anyhow::{anyhow, bail};
 use etcd_wire::pb::etcdserverpb::{self as pb, AuthenticateRequest, StatusRequest, StatusResponse};
 use http_body_util::{BodyExt, Limited};
 use std::error::Error;
@@ -102,32 +103,32 @@ impl Session {
     }
 
     /// Connects to another member with the same token. A learner accepts tokens, but issues none.
-    pub(crate) async fn redial(&self, endpoint: &Endpoint, timeout: Duration) -> Result<(Session, StatusResponse), String> {
+    pub(crate) async fn redial(&self, endpoint: &Endpoint, timeout: Duration) -> anyhow::Result<(Session, StatusResponse)> {
         let mut session = self.clone();
         session.transport.channel = endpoint.connect(timeout).await?;
         session.status(timeout).await.map(|status| (session, status))
     }
 
     /// Requests the member's space or load, as JSON.
-    pub(crate) async fn usage(&self, query: &usage::Query) -> Result<Vec<u8>, String> {
+    pub(crate) async fn usage(&self, query: &usage::Query) -> anyhow::Result<Vec<u8>> {
         const BODY_BYTES_MAX: usize = 16 << 20;
         const UNSUPPORTED: &str = "it runs Go etcd, which records no usage";
         let request = http::Request::post(format!("{}?{query}", usage::ROUTE)).body(Body::empty());
-        let response = self.transport.clone().oneshot(request.map_err(|error| error.to_string())?).await;
-        let response = response.map_err(|error| format!("{}; perhaps {UNSUPPORTED}", root_cause(&*error)))?;
+        let response = self.transport.clone().oneshot(request?).await;
+        let response = response.map_err(|error| anyhow!("{}; perhaps {UNSUPPORTED}", root_cause(&*error)))?;
         let status = response.status();
         if matches!(status, StatusCode::NOT_FOUND | StatusCode::UNSUPPORTED_MEDIA_TYPE) {
-            return Err(UNSUPPORTED.to_owned());
+            bail!(UNSUPPORTED);
         }
         let body = Limited::new(response.into_body(), BODY_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| root_cause(&*error))?.to_bytes();
-        if status.is_success() { Ok(body.into()) } else { Err(format!("{:.512}", String::from_utf8_lossy(&body).trim())) }
+        let body = body.map_err(|error| anyhow!(root_cause(&*error)))?.to_bytes();
+        if status.is_success() { Ok(body.into()) } else { Err(anyhow!("{:.512}", String::from_utf8_lossy(&body).trim())) }
     }
 
-    pub(super) async fn status(&self, timeout: Duration) -> Result<StatusResponse, String> {
+    pub(super) async fn status(&self, timeout: Duration) -> anyhow::Result<StatusResponse> {
         match tokio::time::timeout(timeout, self.maintenance().status(StatusRequest {})).await {
-            Ok(result) => result.map(tonic::Response::into_inner).map_err(|status| describe(&status)),
-            Err(_) => Err(format!("connected, but received no response within {} ms", timeout.as_millis())),
+            Ok(result) => result.map(tonic::Response::into_inner).map_err(|status| anyhow!(describe(&status))),
+            Err(_) => Err(anyhow!("connected, but received no response within {} ms", timeout.as_millis())),
         }
     }
 }

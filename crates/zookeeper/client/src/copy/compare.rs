@@ -4,6 +4,7 @@ use super::{Copier, PassMode};
 use crate::access;
 use crate::calls::UNEXPECTED_REPLY;
 use crate::tree::{ServerReply, TreeClient, TreeRequestError};
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use tokio::try_join;
@@ -61,7 +62,7 @@ pub fn is_ephemeral(stat: &Stat) -> bool {
 }
 
 impl Copier {
-    pub(super) async fn compare(&mut self, visits: Vec<NodeToCompare>) -> Result<Comparison, String> {
+    pub(super) async fn compare(&mut self, visits: Vec<NodeToCompare>) -> Result<Comparison> {
         let exists = |path| RequestWithHeader::read(0, QueryOp::Exists { path }, false);
         let mut on_source: Vec<RequestWithHeader> =
             visits.iter().map(|visit| exists(self.source.absolute_path(&visit.path))).collect();
@@ -74,15 +75,15 @@ impl Copier {
         let mut pairs = VecDeque::new();
         for (NodeToCompare { path, is_new }, on_source) in visits.into_iter().zip(on_source) {
             let on_target = if is_new { None } else { on_target.next() };
-            let stats = stat(on_source, "source")
-                .and_then(|source| Ok((source, on_target.map_or(Ok(None), |reply| stat(reply, "target"))?)));
-            match stats {
-                Err(reason) => self.progress.record_failure(&path, &reason),
+            match stats(on_source, on_target) {
+                Err(error) => self.progress.record_failure(&path, &format!("{error:#}")),
                 Ok((Some(source), target)) if !is_ephemeral(&source) => pairs.push_back(NodePair { path, source, target }),
                 Ok((source, target)) => {
                     self.progress.ephemeral += u64::from(source.is_some());
                     // If the source node is ephemeral, the target may have an unrelated node at that path. Keep it.
-                    compared.deleted.extend(target.filter(|stat| source.is_none() && !is_ephemeral(stat)).map(|_| path));
+                    if source.is_none() && target.is_some_and(|stat| !is_ephemeral(&stat)) {
+                        compared.deleted.push(path);
+                    }
                 }
             }
         }
@@ -101,7 +102,7 @@ impl Copier {
         Ok(compared)
     }
 
-    async fn compare_contents(&mut self, pairs: Vec<NodePair>) -> Result<Vec<PendingParent>, String> {
+    async fn compare_contents(&mut self, pairs: Vec<NodePair>) -> Result<Vec<PendingParent>> {
         let mut on_source: Vec<RequestWithHeader> = pairs.iter().flat_map(|pair| read(&self.source, &pair.path)).collect();
         let existing = pairs.iter().filter(|pair| pair.target.is_some());
         let mut on_target: Vec<RequestWithHeader> = existing.flat_map(|pair| read(&self.target, &pair.path)).collect();
@@ -186,7 +187,7 @@ impl Copier {
     }
 
     /// Performs or reports the writes, depending on the mode. Returns the nodes that could not be created.
-    async fn write(&mut self, mut writes: Vec<Write>) -> Result<Vec<String>, String> {
+    async fn write(&mut self, mut writes: Vec<Write>) -> Result<Vec<String>> {
         let mut missing = Vec::new();
         match self.mode {
             PassMode::Check => {
@@ -249,13 +250,23 @@ impl Copier {
     }
 }
 
+/// Returns the stats on the source and on the target.
+fn stats(on_source: ServerReply, on_target: Option<ServerReply>) -> Result<(Option<Stat>, Option<Stat>)> {
+    let source = stat(on_source, "source")?;
+    let target = match on_target {
+        Some(reply) => stat(reply, "target")?,
+        None => None,
+    };
+    Ok((source, target))
+}
+
 /// Returns `None` if the node does not exist.
-fn stat(reply: ServerReply, side: &str) -> Result<Option<Stat>, String> {
+fn stat(reply: ServerReply, side: &str) -> Result<Option<Stat>> {
     match reply {
         Ok(ReplyBody::Response(OpResponse::Stat(stat))) => Ok(Some(stat)),
-        Ok(_) => Err(format!("unexpected reply type from the {side}")),
+        Ok(_) => Err(anyhow!("unexpected reply type from the {side}")),
         Err(error) if error.is(ErrorCode::NoNode) => Ok(None),
-        Err(error) => Err(read_error(side, &error)),
+        Err(error) => Err(anyhow!(read_error(side, &error))),
     }
 }
 

@@ -6,6 +6,7 @@
 use super::{Copier, CounterPolicy};
 use crate::actions::create_op;
 use crate::tree::TreeClient;
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use znodes::{CreateMode, MultiOpResult, OpResponse, Stat, WriteOp};
 use zookeeper_wire::client::{ReplyBody, RequestWithHeader};
@@ -38,11 +39,11 @@ impl Copier {
         }
     }
 
-    pub(super) async fn raise_counters(&mut self, lagging: Vec<LaggingCounter>) -> Result<(), String> {
+    pub(super) async fn raise_counters(&mut self, lagging: Vec<LaggingCounter>) -> Result<()> {
         for LaggingCounter { path, lag } in lagging {
             if let Err(reason) = raise_counter(&mut self.target, &path, lag, || self.progress.show_progress()).await? {
                 self.progress
-                    .record_failure(&path, &format!("cannot raise the sequence counter to the source's value: {reason}"));
+                    .record_failure(&path, &format!("cannot raise the sequence counter to the source's value: {reason:#}"));
             }
         }
         Ok(())
@@ -55,7 +56,7 @@ pub(crate) async fn raise_counter(
     path: &str,
     lag: u32,
     mut on_progress: impl FnMut(),
-) -> Result<Result<(), String>, String> {
+) -> Result<Result<()>> {
     let child = format!("{}/{TEMP_CHILD_NAME}", target.absolute_path(path).trim_end_matches('/'));
     let pairs_max = u32::try_from(REQUEST_BYTES_MAX / (2 * (child.len() + OP_BYTES))).unwrap_or(u32::MAX).max(1);
     let create = || create_op(&child, Bytes::new(), CreateMode::Persistent { sequential: false });
@@ -70,7 +71,7 @@ pub(crate) async fn raise_counter(
             remaining -= pairs;
         }
         if let Some(reason) = target.send_batch(&mut calls).await?.iter().find_map(failure) {
-            return Ok(Err(reason));
+            return Ok(Err(anyhow!(reason)));
         }
         on_progress();
     }

@@ -3,6 +3,7 @@
 use crate::connect_string::ConnectString;
 use crate::options::{AuthCredentials, ConnectionArgs, identity};
 use crate::security::{ClientProperties, SecurityArgs, use_krb5_conf};
+use anyhow::Result;
 use clap::{Args, ValueEnum};
 use std::path::PathBuf;
 
@@ -63,7 +64,7 @@ pub struct CopyArgs {
 
 impl CopyArgs {
     /// Loads the settings for the source and the target. An option for one side replaces the shared options of its kind.
-    pub(super) fn connection_args(&self, shared: &ConnectionArgs) -> Result<[ConnectionArgs; 2], String> {
+    pub(super) fn connection_args(&self, shared: &ConnectionArgs) -> Result<[ConnectionArgs; 2]> {
         let from = SecurityArgs {
             client_configuration: self.from_configuration.clone(),
             jaas: self.from_jaas.clone(),
@@ -76,9 +77,9 @@ impl CopyArgs {
         };
         let shared_properties = shared.security_args.properties(&ClientProperties::default())?;
         let (from_properties, to_properties) = (from.properties(&shared_properties)?, to.properties(&shared_properties)?);
-        use_krb5_conf(&[&from_properties, &to_properties]).map_err(|error| error.to_string())?;
+        use_krb5_conf(&[&from_properties, &to_properties])?;
         let digest = shared.load_digest()?;
-        let load = |side, own: &SecurityArgs, properties, auth: &[AuthCredentials]| -> Result<ConnectionArgs, String> {
+        let load = |side, own: &SecurityArgs, properties, auth: &[AuthCredentials]| -> Result<ConnectionArgs> {
             let tls = (self.plain != Some(side)).then_some(&shared.encryption);
             let security = own.load_side(&shared.security_args, tls, properties)?;
             let args = ConnectionArgs { security, digest: digest.clone(), ..shared.clone() };

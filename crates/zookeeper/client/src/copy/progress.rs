@@ -1,6 +1,7 @@
 //! Copy statistics, with text and JSON output.
 
 use crate::actions;
+use anyhow::{Result, anyhow};
 use cli::units::size;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::json;
@@ -137,7 +138,7 @@ impl CopyProgress {
     }
 
     /// Counts and prints a write in a dry run.
-    pub(super) fn record_dry_run(&mut self, op: &WriteOp) -> Result<(), String> {
+    pub(super) fn record_dry_run(&mut self, op: &WriteOp) -> Result<()> {
         self.record_write(op, false);
         let (verb, path) = match op {
             WriteOp::Create { path, .. } => ("create", path),
@@ -147,7 +148,7 @@ impl CopyProgress {
             _ => unreachable!("copy issues no other write type"),
         };
         let line = if self.json { format!("{}\n", json!({ "would": verb, "path": path })) } else { format!("{verb:6} {path}\n") };
-        actions::print(&line).map_err(actions::Failure::message)
+        actions::print(&line)
     }
 
     /// Records an existing target node that differs from the source.
@@ -175,11 +176,11 @@ impl CopyProgress {
     }
 
     /// Fails if any existing target node differs from the source.
-    pub(super) fn check_conflicts(&self) -> Result<(), String> {
+    pub(super) fn check_conflicts(&self) -> Result<()> {
         if self.differing.count == 0 {
             return Ok(());
         }
-        Err(format!(
+        Err(anyhow!(
             "nothing was copied because the target has different data or ACLs for {}\nuse --overwrite to replace them",
             self.differing.line("node", "nodes")
         ))
@@ -261,11 +262,11 @@ impl CopyProgress {
     }
 
     /// Fails if any node could not be copied.
-    pub(super) fn failed(&self) -> Result<(), String> {
+    pub(super) fn failed(&self) -> Result<()> {
         match self.failed.count {
             0 => Ok(()),
-            1 => Err(format!("failed to copy 1 node and its descendants{}", self.failed.text("\n  "))),
-            count => Err(format!("failed to copy {count} nodes and their descendants{}", self.failed.text("\n  "))),
+            1 => Err(anyhow!("failed to copy 1 node and its descendants{}", self.failed.text("\n  "))),
+            count => Err(anyhow!("failed to copy {count} nodes and their descendants{}", self.failed.text("\n  "))),
         }
     }
 }

@@ -1,14 +1,15 @@
 //! Copies the quotas of the copied nodes.
 
 use super::Copier;
-use crate::actions::Failure;
+use crate::actions::failure_at;
 use crate::connection::ClientError;
 use crate::quota;
+use anyhow::Result;
 
 impl Copier {
     /// Call this last, because a quota could reject nodes that are still to be copied.
-    pub(super) async fn copy_quotas(&mut self) -> Result<(), String> {
-        let describe = |path: &str, error: ClientError| Failure::Client(error, format!("the quota of {path}")).message();
+    pub(super) async fn copy_quotas(&mut self) -> Result<()> {
+        let describe = |path: &str, error: ClientError| failure_at(&format!("the quota of {path}"))(error);
         let root = self.source.absolute_path("");
         let quota_paths = quota::all(self.source.connection().await?, &root).await.map_err(|error| describe(&root, error))?;
         for path in quota_paths {

@@ -2,6 +2,7 @@
 
 use super::compare::{NodeToCompare, PendingParent, is_ephemeral};
 use super::{Copier, PassMode};
+use anyhow::Result;
 use std::collections::{BTreeSet, HashSet};
 use std::{mem, vec};
 use tokio::try_join;
@@ -25,7 +26,7 @@ enum WalkStep {
 
 impl Copier {
     /// Compares every node.
-    pub(super) async fn walk(&mut self) -> Result<(), String> {
+    pub(super) async fn walk(&mut self) -> Result<()> {
         let root = self.compare(vec![NodeToCompare { path: String::new(), is_new: false }]).await?;
         let mut steps: Vec<WalkStep> = root.parents.into_iter().map(WalkStep::List).collect();
         while !steps.is_empty() {
@@ -44,7 +45,7 @@ impl Copier {
     }
 
     /// Lists the children of `parents`. Children that exist only on the target are handled immediately.
-    async fn list(&mut self, parents: Vec<PendingParent>) -> Result<Vec<WalkStep>, String> {
+    async fn list(&mut self, parents: Vec<PendingParent>) -> Result<Vec<WalkStep>> {
         let list_request = |path| RequestWithHeader::read(0, QueryOp::GetChildren { path }, false);
         let mut on_source: Vec<RequestWithHeader> =
             parents.iter().map(|parent| list_request(self.source.absolute_path(&parent.path))).collect();
@@ -84,7 +85,7 @@ impl Copier {
     }
 
     /// Deletes or reports nodes that exist only on the target. Skips ephemeral nodes, which belong to the target's clients.
-    async fn handle_target_only(&mut self, target_only: Vec<String>) -> Result<(), String> {
+    async fn handle_target_only(&mut self, target_only: Vec<String>) -> Result<()> {
         if self.mode == PassMode::Check || target_only.is_empty() {
             return Ok(());
         }
@@ -102,7 +103,7 @@ impl Copier {
             }
             let target_path = self.target.absolute_path(&path);
             let found = self.target.connection().await?.tree_with_stats(&target_path, false).await;
-            let nodes = found.map_err(|error| crate::actions::Failure::Client(error, target_path).message())?;
+            let nodes = found.map_err(crate::actions::failure_at(&target_path))?;
             let paths = deletable_paths(&nodes);
             if paths.len() < nodes.len() {
                 self.progress.record_kept(&path);
@@ -113,7 +114,7 @@ impl Copier {
     }
 
     /// Deletes target nodes in reverse order. Nodes with ephemeral descendants remain.
-    async fn delete(&mut self, paths: Vec<String>, is_stale: bool) -> Result<(), String> {
+    async fn delete(&mut self, paths: Vec<String>, is_stale: bool) -> Result<()> {
         for paths in paths.rchunks(BATCH_NODES_MAX) {
             let ops: Vec<WriteOp> = paths.iter().rev().map(|path| WriteOp::Delete { path: path.clone(), version: -1 }).collect();
             if self.mode == PassMode::DryRun {
@@ -137,7 +138,7 @@ impl Copier {
     }
 
     /// Recompares the nodes that changed since their last comparison.
-    pub(super) async fn catch_up(&mut self) -> Result<(), String> {
+    pub(super) async fn catch_up(&mut self) -> Result<()> {
         for _ in 0..CATCH_UP_ROUNDS_MAX {
             // Watch events arrive before the reply to any later request.
             self.source.sync().await?;

@@ -2,6 +2,7 @@
 
 use super::{CreateArgs, path};
 use crate::{access, script};
+use anyhow::{Result, anyhow};
 use clap::{ArgGroup, Args, Parser, Subcommand};
 use std::path::PathBuf;
 use znodes::{Acl, QuotaValues};
@@ -10,7 +11,7 @@ use znodes::{Acl, QuotaValues};
 #[derive(Clone, Debug)]
 pub struct AclArg(pub Vec<Acl>);
 
-pub(super) fn acl(text: &str) -> Result<AclArg, String> {
+pub(super) fn acl(text: &str) -> Result<AclArg> {
     access::parse(text).map(AclArg)
 }
 
@@ -176,14 +177,14 @@ struct MultiOperationParser {
     operation: MultiOperation,
 }
 
-pub(crate) fn operation(text: &str) -> Result<MultiOperation, String> {
+pub(crate) fn operation(text: &str) -> Result<MultiOperation> {
     let line = MultiOperationParser::try_parse_from(script::words(text)).map_err(|error| {
         let message = error.to_string();
         let first = message.lines().next().unwrap_or_default();
-        format!("{}; expected create, set, rm or check with a path", first.trim_start_matches("error: "))
+        anyhow!("{}; expected create, set, rm or check with a path", first.trim_start_matches("error: "))
     })?;
     match &line.operation {
-        MultiOperation::Create(CreateArgs { parents: true, .. }) => Err("--parents is not supported in multi".to_owned()),
+        MultiOperation::Create(CreateArgs { parents: true, .. }) => Err(anyhow!("--parents is not supported in multi")),
         _ => Ok(line.operation),
     }
 }
@@ -201,7 +202,7 @@ mod tests {
         for (invalid, expected) in
             [("", "expected create"), ("get /a", "'get'"), ("rm a", "must start with /"), ("create /a/b -p", "--parents")]
         {
-            let error = operation(invalid).expect_err(invalid);
+            let error = operation(invalid).expect_err(invalid).to_string();
             assert!(error.contains(expected), "{invalid}: {error}");
         }
     }

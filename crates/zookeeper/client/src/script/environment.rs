@@ -31,7 +31,7 @@ fn jvm_flags(program: &str, arguments: &[String], config_dir: Option<&Path>) -> 
     let defaults = [prefix.join("conf"), DEBIAN_CONFIG_DIR.into(), prefix.join("etc/zookeeper"), "/etc/zookeeper".into()];
     let explicit = config_dir.map(Path::to_owned).or_else(|| env_var("ZOOCFGDIR").map(PathBuf::from));
     let config_dir = explicit.as_ref().or_else(|| defaults.iter().find(|dir| dir.is_dir())).unwrap_or(&defaults[0]);
-    zk_env::source_files(program, config_dir, explicit.is_some(), arguments).map_err(ConfigError::Validation)?;
+    zk_env::source_files(program, config_dir, explicit.is_some(), arguments)?;
     flags::read_for_client(None, &|name| match name {
         "ZOOCFGDIR" => Some(config_dir.display().to_string()),
         "ZOOBINDIR" => Some(bin_dir.display().to_string()),

@@ -56,10 +56,12 @@ pub(super) async fn perform(client: &mut Client, command: &Command) -> Result<Co
             return Ok(CommandOutput::new(format!("printwatches is {}\n", if client.prints_events { "on" } else { "off" })));
         }
         "connect" => {
-            let connect_string =
-                command.args.first().map_or_else(|| Ok(client.connect_string.clone()), |text| ConnectString::parse(text));
+            let connect_string = match command.args.first() {
+                Some(text) => ConnectString::parse(text),
+                None => Ok(client.connect_string.clone()),
+            };
             client.close().await;
-            *client = Client::new(connect_string.map_err(Failure::new)?, client.security().clone());
+            *client = Client::new(connect_string?, client.security().clone());
             client.connection("/").await?;
             return Ok(CommandOutput::default());
         }
@@ -240,7 +242,7 @@ fn create_op(path: String, command: &Command) -> Result<WriteOp, Failure> {
 }
 
 fn acl(text: &str) -> Result<Vec<Acl>, Failure> {
-    access::parse(text).map_err(Failure::new)
+    Ok(access::parse(text)?)
 }
 
 fn mode(command: &Command) -> Result<AddMode, Failure> {
@@ -277,5 +279,5 @@ fn reconfig_request(command: &Command) -> Result<zookeeper_wire::client::Reconfi
         return Err(Failure::new(error));
     }
     let reconfig = ReconfigRequest { add, remove, members, file: file.as_deref().map(Path::new), version: command.value("v") };
-    reconfig.request().map_err(Failure::new)
+    Ok(reconfig.request()?)
 }

@@ -22,18 +22,17 @@ const PASSWORD_MODULES: [&str; 3] = [
 pub(crate) fn use_krb5_conf(sides: &[&ClientProperties]) -> Result<(), ConfigError> {
     let is_configured =
         |properties: &&ClientProperties| [KRB5_CONF, krb5_conf::KRB5_REALM].iter().any(|key| properties.get(key).is_some());
-    let problem = match Krb5Conf::find(sides).map_err(ConfigError::Validation)? {
+    match Krb5Conf::find(sides)? {
         Some(found) if !sides.iter().any(|properties| properties.is_from_pipe) => match found.apply() {
-            problem if sides.iter().any(is_configured) => problem,
+            error if sides.iter().any(is_configured) => Err(error),
             // The host's krb5.conf must not stop a client that may never use Kerberos.
-            _ => return Ok(()),
+            _ => Ok(()),
         },
-        Some(_) if sides.iter().any(is_configured) => {
-            format!("{KRB5_CONF} cannot be combined with a configuration from a pipe: set KRB5_CONFIG instead")
-        }
-        _ => return Ok(()),
-    };
-    Err(ConfigError::Validation(problem))
+        Some(_) if sides.iter().any(is_configured) => Err(ConfigError::Validation(format!(
+            "{KRB5_CONF} cannot be combined with a configuration from a pipe: set KRB5_CONFIG instead"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Returns `None` if SASL is disabled or not configured.

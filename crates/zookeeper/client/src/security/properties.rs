@@ -125,9 +125,8 @@ impl ClientProperties {
     /// Java reads any invalid value as false, which would silently disable TLS, SASL or a check.
     pub(super) fn boolean(&self, key: &str, default: bool) -> Result<bool, ConfigError> {
         self.check_resolved(|name| name == key)?;
-        self.get(key).map_or(Ok(default), |value| {
-            value.to_ascii_lowercase().parse().map_err(|_| self.invalid(key, "must be true or false"))
-        })
+        let Some(value) = self.get(key) else { return Ok(default) };
+        value.to_ascii_lowercase().parse().map_err(|_| self.invalid(key, "must be true or false"))
     }
 
     pub(super) fn is_false(&self, key: &str) -> bool {
@@ -159,7 +158,7 @@ impl ClientProperties {
     /// Fails if the value of a selected key depends on running java.env.
     pub(super) fn check_resolved(&self, is_selected: impl Fn(&str) -> bool) -> Result<(), ConfigError> {
         let mut flags = KEYS.iter().filter(|key| is_selected(key)).filter_map(|key| self.values.get(*key));
-        flags.try_for_each(|flag| flag.resolved_value().map(drop)).map_err(ConfigError::Validation)
+        flags.try_for_each(|flag| flag.resolved_value().map(drop)).map_err(|error| ConfigError::Validation(error.to_string()))
     }
 
     /// The properties with which JAAS files are found and expanded.

@@ -3,6 +3,7 @@
 use super::{SrvrOutput, parse_response};
 use crate::encryption::Transport;
 use crate::{ConnectionArgs, SESSION_TIMEOUT, Session};
+use anyhow::{Result, anyhow};
 use health::{ClusterFacts, Contact, Member, MemberFacts, Product};
 use std::io::{self, ErrorKind};
 use std::time::Duration;
@@ -24,7 +25,7 @@ const TLS_ALERT: char = '\x15';
 pub(crate) struct Probe {
     pub(super) address: String,
     pub(super) contact: Contact,
-    pub(super) srvr: Result<SrvrOutput, String>,
+    pub(super) srvr: Result<SrvrOutput>,
     /// Whether a process accepted the connection, even if it then closed it or failed the TLS handshake.
     pub(super) is_listening: bool,
     /// `None` from Java, or if the request failed.
@@ -46,15 +47,16 @@ impl Probe {
         let response = exchange(&address, &transport, b"srvr", limit).await;
         let failure = response.as_ref().err().map_or(Contact::Unknown, failed_contact);
         let is_listening = response.as_ref().err().is_none_or(|error| is_closed(error) || tls::is_rejection(error));
+        let is_not_serving = response.as_ref().is_ok_and(|text| text.lines().next() == Some(NOT_SERVING));
         // A TLS server closes a plaintext connection, with or without an alert.
         let srvr = match response.as_ref().map_or_else(is_closed, |text| text.is_empty() || text.starts_with(TLS_ALERT)) {
             true if matches!(transport, Transport::Plaintext) => {
-                Err(format!("{CLOSED}, or require TLS (--tls, --cacert, --cert, --key)"))
+                Err(anyhow!("{CLOSED}, or require TLS (--tls, --cacert, --cert, --key)"))
             }
-            true => Err(format!("{CLOSED}; is this a secureClientPort?")),
+            true => Err(anyhow!("{CLOSED}; is this a secureClientPort?")),
             false => parse_response(response),
         };
-        let may_report = srvr.as_ref().map_or_else(|reason| reason == NOT_SERVING, |srvr| srvr.is_quorate);
+        let may_report = srvr.as_ref().map_or(is_not_serving, |srvr| srvr.is_quorate);
         let text = if may_report { exchange(&address, &transport, FACTS_REQUEST, limit).await.ok() } else { None };
         let contact = if may_report || srvr.is_ok() { Contact::Responded } else { failure };
         Probe { address, contact, srvr, is_listening, report: text.and_then(|text| serde_json::from_str(&text).ok()) }

@@ -192,9 +192,10 @@ fn client_address(ensemble: &Ensemble, server: &Server, port: Option<u16>, seed:
 
 /// Confirms a failure at an assumed port. Every running server listens on its election port.
 async fn is_down(server: &Server, probe: &Probe, args: &ConnectionArgs) -> bool {
-    let Some(address) = server.addresses.first().filter(|_| probe.contact == Contact::Failed) else {
+    if probe.contact != Contact::Failed {
         return probe.contact == Contact::TimedOut;
-    };
+    }
+    let Some(address) = server.addresses.first() else { return false };
     let attempt = timeout(time_limit(args), Resolver::system().connect(&address.host, address.election_port)).await;
     matches!(attempt, Ok(Err(error)) if failed_contact(&error) == Contact::Failed)
 }

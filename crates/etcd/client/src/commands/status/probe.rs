@@ -17,7 +17,7 @@ pub(super) struct Probe {
     pub(super) endpoint: Endpoint,
     pub(super) started: Instant,
     pub(super) session: Option<Session>,
-    pub(super) status: Result<StatusResponse, String>,
+    pub(super) status: anyhow::Result<StatusResponse>,
     /// `/quorate/status`, or null. Unlike the Status RPC it needs no token, which only a voter with a quorum can issue.
     report: Value,
     /// `/metrics` of a Go member, or empty.
@@ -31,7 +31,8 @@ impl Probe {
         let report = report.unwrap_or_default();
         let (session, status) = match result {
             Ok((session, status)) => (Some(session), Ok(status)),
-            Err(reason) => (None, public_status(&report).filter(|_| report["not_ready"].is_string()).ok_or(reason)),
+            Err(error) if report["not_ready"].is_string() => (None, public_status(&report).ok_or(error)),
+            Err(error) => (None, Err(error)),
         };
         let mut metrics = String::new();
         if status.is_ok()
@@ -45,7 +46,8 @@ impl Probe {
 
     /// Whether a member responded, and did not reject the credentials.
     pub(super) fn is_usable(&self) -> bool {
-        let Err(reason) = &self.status else { return true };
+        let Err(error) = &self.status else { return true };
+        let reason = format!("{error:#}");
         let rejections = [KnownError::UserEmpty, KnownError::AuthFailed, KnownError::InvalidAuthToken];
         public_status(&self.report).is_some() && !rejections.iter().any(|error| reason.contains(error.text()))
     }
@@ -54,14 +56,14 @@ impl Probe {
         let storage = from_value::<StorageStatus>(self.report["storage"].clone());
         EndpointRow {
             endpoint: self.endpoint.url.clone(),
-            status: self.status.clone().ok(),
+            status: self.status.as_ref().ok().cloned(),
             storage: storage.map(|storage| storage.summary()).unwrap_or_default(),
         }
     }
 
     /// The member behind the endpoint, with its links to `members`.
     pub(super) fn member(&self, members: &[Member]) -> Option<Member> {
-        let status = self.status.clone().ok().or_else(|| public_status(&self.report))?;
+        let status = self.status.as_ref().ok().cloned().or_else(|| public_status(&self.report))?;
         let id = format!("{:x}", status.header.as_ref()?.member_id);
         let facts = from_value::<MemberFacts>(self.report["facts"].clone()).ok();
         let version = match self.report["version"].as_str() {
