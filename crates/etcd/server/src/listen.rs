@@ -203,7 +203,10 @@ fn check_certificate(urls: &[Url], acceptor: &PortAcceptor, flags: &'static str)
 async fn accept(port: ClientPortListener, server: ConnectionServer, threads: Arc<ClientThreads>) {
     let ClientPortListener { mut listener, apis, schemes } = port;
     // A metrics port stays open, so that probes learn the reason for a withdrawal.
-    let status = server.services.get().filter(|_| apis != ClientPortApis::MetricsOnly).map(|services| &services.ctx.status);
+    let status = match server.services.get() {
+        Some(services) if apis != ClientPortApis::MetricsOnly => Some(&services.ctx.status),
+        _ => None,
+    };
     // Without one, liveness probes use this port. Its connections are then closed right after they were accepted.
     let has_metrics_port = !server.config.listen_metrics_urls.is_empty();
     let closes_port = |withdrawal: Option<Impairment>| withdrawal.is_some_and(|reason| has_metrics_port || !reason.is_recovery());

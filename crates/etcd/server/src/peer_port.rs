@@ -317,8 +317,10 @@ async fn deliver_posted(body: &[u8], headers: &HeaderMap, ctx: &PeerPortState) -
     };
     // The sender is unknown, or the message is for another member. Go etcd intends 403 here but, by an accident of its error
     // types, returns 500.
-    let peer = ctx.transport.peer(envelope.from).filter(|_| ctx.transport.shared.accepts(&envelope));
-    let peer = peer.ok_or(Rejection::NotProcessed)?;
+    let peer = ctx.transport.peer(envelope.from).ok_or(Rejection::NotProcessed)?;
+    if !ctx.transport.shared.accepts(&envelope) {
+        return Err(Rejection::NotProcessed);
+    }
     ctx.transport.shared.metrics.peer_received(peer.id).inc_by(body.len() as u64);
     if let Err(entry) = validate::check(&envelope.message) {
         ctx.transport.shared.metrics.peer_receive_failed(peer.id);

@@ -78,7 +78,11 @@ impl RequestLog {
 
     /// Logs the end of the compaction in progress, if any.
     pub(crate) fn poll_compaction(&self, is_swept: impl FnOnce() -> bool) {
-        if let Some((compact_revision, started)) = self.compaction.lock().expect("lock is not poisoned").take_if(|_| is_swept()) {
+        let mut compaction = self.compaction.lock().expect("lock is not poisoned");
+        if let Some((compact_revision, started)) = *compaction
+            && is_swept()
+        {
+            *compaction = None;
             info!(compact_revision, took = ?started.elapsed(), "finished scheduled compaction");
         }
     }

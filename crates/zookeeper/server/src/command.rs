@@ -60,9 +60,9 @@ pub fn run_kafka_script(arguments: &[String]) -> ExitCode {
 /// Loads the configuration from `path`, or from the container's variables if the file is missing.
 fn load_values(path: &Path) -> Result<ConfiguredValues, ConfigError> {
     let flags = server_flags(path.parent())?;
-    match container_files().filter(|_| !path.exists()) {
-        Some(files) => ConfiguredValues::from_container(&files, flags),
-        None => ConfiguredValues::read(path, flags),
+    match container_files() {
+        Some(files) if !path.exists() => ConfiguredValues::from_container(&files, flags),
+        _ => ConfiguredValues::read(path, flags),
     }
 }
 
@@ -76,11 +76,7 @@ fn execute(command_line: Result<CommandLine, ConfigError>) -> ExitCode {
             println!("quorate {}\nApache ZooKeeper, version {}", cli::version::version(), cli::version::ZOOKEEPER);
             return ExitCode::SUCCESS;
         }
-        Ok(CommandLine::File(path)) => {
-            // Write `myid` only on start: a `status` invocation does not know the server's id.
-            let id = container_files().filter(|_| !path.exists()).map_or(Ok(()), |files| files.write_id());
-            id.map_err(ConfigError::Validation).and_then(|()| load_values(&path)).and_then(start)
-        }
+        Ok(CommandLine::File(path)) => start_from_file(&path),
         Ok(CommandLine::Keys(keys)) => {
             server_flags(None).and_then(|flags| ConfiguredValues::from_arguments(keys, flags)).and_then(start)
         }
@@ -92,6 +88,16 @@ fn execute(command_line: Result<CommandLine, ConfigError>) -> ExitCode {
 fn report_error(error: &ConfigError) -> ExitCode {
     eprintln!("quorate: {error}");
     exit_code::fatal(error.exit_code())
+}
+
+fn start_from_file(path: &Path) -> Result<ExitCode, ConfigError> {
+    // Write `myid` only on start: a `status` invocation does not know the server's id.
+    if let Some(files) = container_files()
+        && !path.exists()
+    {
+        files.write_id().map_err(ConfigError::Validation)?;
+    }
+    start(load_values(path)?)
 }
 
 fn start(values: ConfiguredValues) -> Result<ExitCode, ConfigError> {

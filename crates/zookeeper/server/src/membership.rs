@@ -55,7 +55,10 @@ impl Memberships {
         // A standalone server has diverged from any previous ensemble.
         let is_bound = has_history && !current.servers.is_empty();
         let is_later = |later: &&Ensemble| later.version > current.version && !file.is_outgrown_by(&current);
-        if let Some(later) = stored.first().filter(is_later).filter(|_| reconfig_enabled && is_bound) {
+        if reconfig_enabled
+            && is_bound
+            && let Some(later) = stored.first().filter(is_later)
+        {
             // Under the old membership, servers could elect a leader that lacks transactions committed under the new one.
             return Err(StartError::Data(format!(
                 "{} has a newer membership (version {:x}) than this server was started with: restart the server",
@@ -121,13 +124,15 @@ impl Memberships {
         let memberships = Memberships { disk, current, previous, reported, by_peer, reconfig_enabled };
         write_servers(&memberships.disk, memberships.text().as_bytes())?;
 
-        for previous in memberships.previous.iter().filter(|_| !reconfig_enabled) {
-            warn!(
-                earlier = voter_ids(&previous.configuration()),
-                present = voter_ids(&configuration),
-                "membership changed: the previous membership also counts toward quorums. Keep removed servers running \
+        if !reconfig_enabled {
+            for previous in &memberships.previous {
+                warn!(
+                    earlier = voter_ids(&previous.configuration()),
+                    present = voter_ids(&configuration),
+                    "membership changed: the previous membership also counts toward quorums. Keep removed servers running \
                  until the remaining ones serve with the new lines. If the quorum is lost, start them again; see docs/identity.md"
-            );
+                );
+            }
         }
         Ok(memberships)
     }
@@ -277,7 +282,10 @@ impl Memberships {
 
     /// The membership of the only voter in `configuration`, at its current address.
     fn sole_voter(&self, configuration: &Configuration) -> Option<Ensemble> {
-        let &id = configuration.voters.first().filter(|_| configuration.voters.len() == 1)?;
+        if configuration.voters.len() != 1 {
+            return None;
+        }
+        let &id = configuration.voters.first()?;
         let server = Server { observer: false, ..self.current.servers.get(&id)?.clone() };
         Some(Ensemble { servers: [(id, server)].into(), ..Ensemble::default() })
     }

@@ -132,7 +132,8 @@ impl PeerAuth {
         // Do not read ahead: later bytes belong to the election or quorum protocol.
         let challenge = read_packet_unbuffered(socket).await?;
 
-        let response = SERVERS.respond(&challenge.token, &nonce(), user, password).filter(|_| challenge.status == IN_PROGRESS);
+        let response =
+            if challenge.status == IN_PROGRESS { SERVERS.respond(&challenge.token, &nonce(), user, password) } else { None };
         let response = response.ok_or_else(|| auth_error("no valid challenge received"))?;
         write_packet(socket, IN_PROGRESS, &response.text).await?;
 

@@ -302,7 +302,7 @@ impl ReplicaLoop {
 
         self.core.serving.set(serving);
         let status = self.core.status();
-        let leader = status.leader.filter(|_| serving).map(|NodeId(leader)| leader.to_string());
+        let leader = if serving { status.leader.map(|NodeId(leader)| leader.to_string()) } else { None };
         self.core.leader_history.borrow_mut().record(wall_ms(), leader.as_deref().map(|leader| (leader, status.epoch)));
         self.metrics_tracker.on_serving(&mut self.core.metrics(), self.core.clock().now(), status.role, serving);
 

@@ -150,7 +150,8 @@ impl SharedStatus {
     /// All other members, plus this leader's learners.
     pub(crate) fn peers(&self, me: NodeId) -> Vec<NodeId> {
         let (servers, protocol) = (self.servers(), self.protocol());
-        let learners = protocol.learners.iter().filter(|_| !protocol.is_observer_master).map(|&(id, _)| id);
+        let learners: &[_] = if protocol.is_observer_master { &[] } else { &protocol.learners };
+        let learners = learners.iter().map(|&(id, _)| id);
         servers.servers.keys().copied().chain(learners).filter(|&id| id != me).collect()
     }
 

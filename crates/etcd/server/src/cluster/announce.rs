@@ -83,7 +83,7 @@ async fn peer_versions(shared: &TransportState, members: &[Member]) -> Vec<Optio
 
 /// Whether a peer needs v2 requests. One that does not respond may be as old as the cluster version, unless that is the initial placeholder.
 pub(super) fn has_legacy_peer(cluster: Option<Version>, peers: &[Option<Version>]) -> bool {
-    let negotiated = cluster.filter(|_| cluster != Version::parse(MIN_CLUSTER));
+    let negotiated = if cluster == Version::parse(MIN_CLUSTER) { None } else { cluster };
     peers.iter().filter_map(|peer| peer.or(negotiated)).any(|version| !version.has_v3_cluster_entries())
 }
 

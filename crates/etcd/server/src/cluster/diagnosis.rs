@@ -143,7 +143,7 @@ impl Diagnosis {
         // The keyspace is an empty placeholder while the data file is being repaired, so omit the facts that come from it.
         let has_data = self.status.startup() != StartupState::Repairing;
         let known = self.known();
-        let machine = known.machine.as_ref().filter(|_| has_data);
+        let machine = if has_data { known.machine.as_ref() } else { None };
         let alarms = machine.into_iter().flat_map(|machine| &machine.alarms);
 
         MemberFacts {
@@ -308,7 +308,7 @@ impl Diagnosis {
             let acknowledged = last_indexes.get(&peer.id).copied().filter(|index| is_leader && *index > 0);
             LinkFacts {
                 acknowledged,
-                tls_failure: self.transport.shared.metrics.recorders.tls.reason(peer.id.0).filter(|_| !is_up),
+                tls_failure: if is_up { None } else { self.transport.shared.metrics.recorders.tls.reason(peer.id.0) },
                 ..self.transport.shared.metrics.recorders.link(peer.id.0).facts(peer.id.to_string(), is_up)
             }
         };

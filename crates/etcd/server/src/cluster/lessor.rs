@@ -179,7 +179,8 @@ impl LeaseQueryForwarder {
             && let Ok(_guard) = self.lone_renewal.try_lock()
         {
             let attempt = timeout(self.timeout, Box::pin(self.renew_batch(vec![id])));
-            return attempt.await.ok()??.pop();
+            let Ok(Some(mut ttls)) = attempt.await else { return None };
+            return ttls.pop();
         }
         batcher.renew(id).await
     }

@@ -118,7 +118,8 @@ impl ManagedMember {
                 {
                     warn!("root has another password than the configured one, and keeps it; change it with `user passwd root`");
                 }
-                return self.root_password = None;
+                self.root_password = None;
+                return;
             }
             Err(_) => return,
         }

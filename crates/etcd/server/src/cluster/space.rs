@@ -250,10 +250,12 @@ impl SpaceController {
         }
 
         // Without a quota, the alarm of a voter that this process has never seen can only be due to its disk.
-        let absent = self.status.voters().into_iter().filter(|_| !self.quota.has_limit());
-        let owners = absent.chain(self.abandoned.full_peers.iter().copied()).filter(|&peer| peer != self.me());
-        let owners: Vec<_> =
-            owners.filter(|&peer| self.condition_if_connected(peer).is_none_or(|peer| peer.is_suspended)).collect();
+        let mut owners: Vec<NodeId> = Vec::new();
+        if !self.quota.has_limit() {
+            owners.extend(self.status.voters());
+        }
+        owners.extend(self.abandoned.full_peers.iter().copied());
+        owners.retain(|&peer| peer != self.me() && self.condition_if_connected(peer).is_none_or(|peer| peer.is_suspended));
 
         let handle = self.handle.clone();
         self.abandoned.request.start(async move {

@@ -197,7 +197,8 @@ impl ClusterVersionHandle {
             let lacks_version = |peer: &PeerVersion| peer.is_fixed && !peer.has_cluster_version;
             let is_supported = peers.iter().all(|peer| peer.map(|peer| peer.max) >= state.cluster);
             let repeats = *may_repeat && is_supported && peers.iter().flatten().any(lacks_version);
-            self.policy.next_version(*state, peers).or(state.cluster.filter(|_| repeats))
+            let repeated = if repeats { state.cluster } else { None };
+            self.policy.next_version(*state, peers).or(repeated)
         };
         // A new leader's state may be stale, but an idle cluster should not pay for a read index.
         if decide(&self.local_survey().await?).is_none() {

@@ -208,9 +208,9 @@ fn scrub(values: &FlagValues) -> Result<ScrubSettings, ConfigError> {
         _ => return invalid(format!("--scrub-interval={text} must be auto, a duration such as 1h, or 0 to disable the scrub")),
     };
     let min = ScrubSettings::BYTES_PER_SECOND_MIN;
-    match NonZeroU64::new(rate).filter(|_| rate >= min) {
-        Some(bytes_per_second) => Ok(ScrubSettings { interval, bytes_per_second }),
-        None => invalid(format!("--scrub-bytes-per-second={rate} must be at least {min}; --scrub-interval=0 disables the scrub")),
+    match NonZeroU64::new(rate) {
+        Some(bytes_per_second) if rate >= min => Ok(ScrubSettings { interval, bytes_per_second }),
+        _ => invalid(format!("--scrub-bytes-per-second={rate} must be at least {min}; --scrub-interval=0 disables the scrub")),
     }
 }
 
@@ -244,7 +244,7 @@ fn retention(values: &FlagValues, warnings: &mut Vec<String>) -> Result<Option<R
     };
 
     let is_disabled = matches!(retention, Retention::Revisions(0) | Retention::Period(Duration::ZERO));
-    Ok(Some(retention).filter(|_| !is_disabled))
+    Ok(if is_disabled { None } else { Some(retention) })
 }
 
 /// Returns the first advertised IP address that is neither loopback nor a wildcard (etcd's InferLocalAddr).
@@ -381,7 +381,7 @@ fn check_initial_cluster(name: &str, advertised: &[Url], cluster: &[MemberSpec])
     let (start, mut has_warned) = (Instant::now(), false);
     while !urls_match(listed, advertised) {
         // A host name may not be resolvable yet, so retry. A lookup cannot fix a different number of URLs.
-        let unresolved = unresolved_host(listed.iter().chain(advertised)).filter(|_| listed.len() == advertised.len());
+        let unresolved = if listed.len() == advertised.len() { unresolved_host(listed.iter().chain(advertised)) } else { None };
         if unresolved.is_none() || start.elapsed() > LOOKUP_TIMEOUT {
             let join = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
             let mismatch = format!(
@@ -395,7 +395,8 @@ fn check_initial_cluster(name: &str, advertised: &[Url], cluster: &[MemberSpec])
             });
         }
 
-        if let Some(host) = unresolved.filter(|_| !std::mem::replace(&mut has_warned, true)) {
+        if !has_warned && let Some(host) = unresolved {
+            has_warned = true;
             eprintln!("quorate: cannot resolve {host} yet; retrying for up to {} s", LOOKUP_TIMEOUT.as_secs());
         }
         std::thread::sleep(LOOKUP_RETRY_DELAY);

@@ -82,11 +82,16 @@ struct Retention {
 
 impl Retention {
     fn compact(&mut self, log: &mut Log) -> Result<(), DiskError> {
-        let Some((requested, covered)) = self.requested.filter(|_| !self.keeps_entries) else { return Ok(()) };
+        if self.keeps_entries {
+            return Ok(());
+        }
+        let Some((requested, covered)) = self.requested else { return Ok(()) };
         // The last archived entry proves that the archive is this cluster's.
         let needed = self.backup_needs.as_ref().and_then(|needs| needs()).map(|index| index.saturating_sub(1));
         let upto = needed.map_or(requested, |needed| requested.min(needed.max(log.index_for_size(BACKUP_BYTES_MAX))));
-        self.requested.take_if(|_| upto == requested);
+        if upto == requested {
+            self.requested = None;
+        }
         etcd_storage::compact_wal(log, upto, &covered)
     }
 }
@@ -178,7 +183,12 @@ impl LogWorker {
     }
 
     fn finish_repair(&mut self) -> Result<(), DiskError> {
-        self.repairing.take_if(|_| self.log.lost().is_none()).map_or(Ok(()), |root| repair::finish(&root, Component::Log))
+        if self.log.lost().is_none()
+            && let Some(root) = self.repairing.take()
+        {
+            repair::finish(&root, Component::Log)?;
+        }
+        Ok(())
     }
 
     fn notify_persisted(&self, ticket: Ticket) {

@@ -94,7 +94,10 @@ impl MemberFiles {
             return Ok(());
         }
         let rewritten = self.snapshots.file().scrub(scrubber, random_u64(), &|| self.snapshots.file())?;
-        rewritten.map_or(Ok(()), |damage| self.integrity.record_rewrite(&self.root, &damage))
+        match rewritten {
+            Some(damage) => self.integrity.record_rewrite(&self.root, &damage),
+            None => Ok(()),
+        }
     }
 
     fn on_log_thread<T: Send + 'static>(&self, work: fn(&mut Log) -> T) -> Result<T, ScrubError> {

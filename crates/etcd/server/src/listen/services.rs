@@ -178,7 +178,7 @@ impl Services {
             None => request,
         };
         request.extensions_mut().insert(client.address);
-        let subscriber = stream_observer.filter(|_| method.is_subscription());
+        let subscriber = if method.is_subscription() { stream_observer } else { None };
 
         let mut call = CallMetricsGuard::begin(method.metrics.clone(), self.ctx.config.extensive_metrics);
         let (messages, reservations) =

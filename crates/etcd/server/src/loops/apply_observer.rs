@@ -119,7 +119,7 @@ impl ApplyObserver<Machine> for CommandObserver {
         if let Command::Unsupported(request) = command.inner() {
             self.warn_of_skipped(entry.position.index, request);
         }
-        self.id = id.filter(|_| matches!(command.inner(), Command::Txn(_)));
+        self.id = if matches!(command.inner(), Command::Txn(_)) { id } else { None };
         self.timed = RequestType::of(command).map(|op| (op, Instant::now(), entry.data.clone()));
         let proposer = id.and_then(|id| self.proposers.remove(&id));
         let is_new = entry.position.index > self.replayed_index;

@@ -322,7 +322,9 @@ impl ReplicaLoop {
                     self.send_to_protocol(MessageFromReplica::Flushed(self.housekeeping.latest_proof()));
                     // With large values, the entries kept for slow followers can take more space than the data.
                     let previous = self.reported_durable.replace(snapshot.clone());
-                    if let Some(previous) = previous.filter(|_| self.outputs.status.trims_log()) {
+                    if let Some(previous) = previous
+                        && self.outputs.status.trims_log()
+                    {
                         self.trim_log(previous);
                     }
                     self.handle(Event::Durable(snapshot));
@@ -381,7 +383,8 @@ impl ReplicaLoop {
     }
 
     fn write_capacity(&self) -> Option<usize> {
-        self.replica.write_capacity().filter(|_| !self.housekeeping.rejects_writes(self.replica.machine()))
+        let capacity = self.replica.write_capacity()?;
+        if self.housekeeping.rejects_writes(self.replica.machine()) { None } else { Some(capacity) }
     }
 
     /// Proposes all writes as one batch and confirms all linearizable reads as another.

@@ -26,7 +26,9 @@ impl TrackedWrites {
     pub(super) fn insert(&self, token: RequestToken, sender: Option<ResultSender>) {
         let Some(sender) = sender else { return };
         let mut state = self.state();
-        if let Some(&oldest) = state.senders.keys().next().filter(|_| state.senders.len() == WRITES_MAX) {
+        if state.senders.len() == WRITES_MAX
+            && let Some(&oldest) = state.senders.keys().next()
+        {
             state.remove(oldest);
         }
         state.senders.insert(token, (None, sender));

@@ -33,7 +33,7 @@ impl Metrics {
 
     /// A range is measured from the start of its call, which saves a clock read. A write may follow a long wait for a lock.
     pub(crate) fn time_request(&self, request_type: RequestType) -> RequestTimer<'_> {
-        let received = progress::with(|progress| progress.received).filter(|_| request_type == RequestType::Range);
+        let received = if request_type == RequestType::Range { progress::with(|progress| progress.received) } else { None };
         let started = received.unwrap_or_else(Instant::now);
         RequestTimer { metrics: &self.durations, request_type, started, success: false }
     }

@@ -64,7 +64,10 @@ impl TlsAcceptorsAndConnector {
     pub(crate) fn open(config: &Config) -> Result<TlsAcceptorsAndConnector, StartError> {
         let clients = [&config.listen_client_urls, &config.listen_client_http_urls, &config.listen_metrics_urls];
         let auto_tls = |name: &str, urls: &[&Vec<Url>], validity: Option<Duration>, configured: &Settings| {
-            let Some(validity) = validity.filter(|_| configured.identity.is_none()) else { return Ok(configured.clone()) };
+            if configured.identity.is_some() {
+                return Ok(configured.clone());
+            }
+            let Some(validity) = validity else { return Ok(configured.clone()) };
             let hosts: Vec<String> = urls.iter().copied().flatten().filter_map(host).collect();
             let dir = config.data_dir.join("fixtures").join(name);
             let auto_tls = ensure_self_signed(&dir, CertificateParams { common_name: "", hosts: &hosts, validity })?;

@@ -182,7 +182,10 @@ pub(super) fn is_outdated(headers: &HeaderMap) -> bool {
 
 /// Returns the sender's release, if it runs a supported Go etcd.
 pub(crate) fn go_release(headers: &HeaderMap) -> Option<GoRelease> {
-    let version = headers.get(SERVER_VERSION).filter(|_| incarnation(headers) == 0)?;
+    if incarnation(headers) != 0 {
+        return None;
+    }
+    let version = headers.get(SERVER_VERSION)?;
     Version::parse(version.to_str().ok()?)?.go_release()
 }
 

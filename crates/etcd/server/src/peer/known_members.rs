@@ -155,7 +155,7 @@ impl DirIdRegistry {
         let file = self.file.lock().await;
         // Merge again: another task may have added ids before the lock was acquired.
         let (merged, has_new) = self.merged_with(theirs, peer)?;
-        if let Some(writer) = self.writer.get().filter(|_| has_new) {
+        if has_new && let Some(writer) = self.writer.get() {
             let (done, persisted) = oneshot::channel();
             let _ = writer.send(LogCommand::StoreDirIds { file: file.clone(), dir_ids: merged.clone(), done });
             // A disk failure stops the member.

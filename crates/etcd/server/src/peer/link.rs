@@ -207,7 +207,10 @@ impl Link {
     /// Returns `None` if the link is down.
     pub(crate) fn uptime(&self) -> Option<Duration> {
         let state = self.state();
-        state.up_since.filter(|_| state.link.is_up()).map(|up_since| up_since.elapsed())
+        if !state.link.is_up() {
+            return None;
+        }
+        state.up_since.map(|up_since| up_since.elapsed())
     }
 
     /// Takes the link down and invalidates its streams.

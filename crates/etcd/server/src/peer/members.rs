@@ -76,7 +76,10 @@ impl Transport {
     /// membership.
     pub(super) fn resolve_peer(&self, id: NodeId, headers: &HeaderMap) -> Option<Arc<Peer>> {
         let peer = self.peer(id);
-        let Some(advertised) = advertised_urls(headers).filter(|_| id != self.shared.identity.me) else { return peer };
+        if id == self.shared.identity.me {
+            return peer;
+        }
+        let Some(advertised) = advertised_urls(headers) else { return peer };
         let newer = match &peer {
             Some(peer) => {
                 advertised.urls != peer.urls.all() && advertised.as_of > self.shared.identity.urls_as_of().max(peer.urls.as_of())

@@ -18,7 +18,9 @@ impl Transport {
     /// Reports the priority and the condition in an admitted request, or their absence, if the sender is a member of this cluster.
     pub(crate) fn receive_announcements(&self, headers: &HeaderMap) {
         let sender = headers.get(SERVER_FROM).and_then(|id| self.peer(parse_id(id.to_str().ok()?)?));
-        if let Some(peer) = sender.filter(|_| self.shared.identity.check(headers).is_ok()) {
+        if let Some(peer) = sender
+            && self.shared.identity.check(headers).is_ok()
+        {
             let announcement = headers.get(LEADER_PRIORITY).map(|text| PriorityAnnouncement::parse(text.as_bytes()));
             let _ = self.events.send(PeerEvent::Priority { peer: peer.id, announcement });
             self.receive_condition(&peer, headers);

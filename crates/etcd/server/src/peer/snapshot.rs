@@ -202,9 +202,10 @@ pub(crate) async fn receive(
     };
     let Body::InstallSnapshot { snapshot } = &envelope.message.body else { return Err(SnapshotRejection::NoSnapshot) };
 
-    let Some(peer) = transport.peer(envelope.from).filter(|_| transport.shared.accepts(&envelope)) else {
+    let peer = transport.peer(envelope.from).ok_or(SnapshotRejection::Rejected)?;
+    if !transport.shared.accepts(&envelope) {
         return Err(SnapshotRejection::Rejected);
-    };
+    }
     if transport.shared.own_condition().is_suspended {
         return Err(SnapshotRejection::Disk("the disk is full".to_owned()));
     }

@@ -23,7 +23,10 @@ pub(crate) async fn check_peers(
         let Some(Versions { server, cluster, quorate, .. }) = request(client, url, SHORT_TIMEOUT).await else { return Ok(None) };
         check_supported(format_args!("the cluster at {url}"), &cluster)?;
         check_supported(format_args!("the member at {url}"), &server)?;
-        Ok(Version::parse(&server).filter(|_| quorate.is_none()).and_then(Version::go_release))
+        if quorate.is_some() {
+            return Ok(None);
+        }
+        Ok(Version::parse(&server).and_then(Version::go_release))
     };
     let releases: Result<Vec<_>, _> = join_all(urls.into_iter().map(check)).await.into_iter().collect();
     Ok(releases?.into_iter().flatten().min())

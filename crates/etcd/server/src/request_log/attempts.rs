@@ -72,7 +72,8 @@ fn command(method: &str, message: &Bytes) -> Option<Command> {
                 return Some(Command::ClusterVersion(version));
             }
             // etcd's actions are validate, enable and cancel.
-            Command::Downgrade(DowngradeState { enabled: variant([None, Some(true), Some(false)], action)??, version })
+            let enabled = variant([None, Some(true), Some(false)], action).flatten()?;
+            Command::Downgrade(DowngradeState { enabled, version })
         }
         _ => Command::Auth(auth_request(method, message)?),
     })

@@ -90,7 +90,8 @@ pub(super) fn upper_case(kind: impl std::fmt::Debug) -> String {
 
 fn add_requested(txn: &TxnRequest, changes: &mut Vec<Change>) {
     // Without comparisons, the failure branch cannot run.
-    for op in txn.success.iter().chain(txn.failure.iter().filter(|_| !txn.compare.is_empty())) {
+    let failure: &[Op] = if txn.compare.is_empty() { &[] } else { &txn.failure };
+    for op in txn.success.iter().chain(failure) {
         match op {
             _ if changes.len() == ATTEMPTS_MAX => return,
             Op::Put(request) => changes.push(put(request)),

@@ -208,7 +208,10 @@ impl Wiring<'_> {
         let (facts, needs, status) = (backup.clone(), backup.clone(), member.status.clone());
         member.status.integrity().report_backup(move || facts.facts());
         // A disk that is running full takes precedence.
-        let needs = move || needs.needed_from().filter(|_| !status.trims_log()).map(|position| position.index);
+        let needs = move || {
+            let position = needs.needed_from()?;
+            if status.trims_log() { None } else { Some(position.index) }
+        };
         let _ = self.log.send(LogCommand::KeepForBackup(Box::new(needs)));
 
         let log_base = Arc::new(Mutex::new(Position::ZERO));

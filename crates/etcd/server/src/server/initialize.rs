@@ -68,7 +68,7 @@ pub(super) async fn initialize(
     let has_diverged = diverged::check_marker(&disk)?;
 
     // An empty keyspace does not know the current peers yet.
-    let member_list = MembershipFile::read(&disk).filter(|_| store.machine.members().len() == 0);
+    let member_list = if store.machine.members().len() == 0 { MembershipFile::read(&disk) } else { None };
     let configuration = assemble::recover(&store, member_list.as_ref())?;
     let cluster = joined.unwrap_or_else(|| configuration.clone());
     let OpenedMemberDir { identity, recovered, log, machine, awaited_snapshot, data_file_dir: dir, journal, lock } = store;

@@ -166,7 +166,10 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
 
 /// Fails if the continuous backup shows that this member has run before, even if all of its peers are down or empty.
 async fn ensure_not_archived(config: &Config, me: Identity) -> Result<(), StartError> {
-    let Some(backup) = config.backup.as_ref().filter(|_| !config.rebootstrap) else { return Ok(()) };
+    if config.rebootstrap {
+        return Ok(());
+    }
+    let Some(backup) = &config.backup else { return Ok(()) };
     let Some(owner) = archive::find_owner(&backup.location, archive::Product::Etcd).await else { return Ok(()) };
 
     // An initial member that starts late finds an archive too, but one that does not know its directory. A sole one cannot be late.

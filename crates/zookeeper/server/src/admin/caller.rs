@@ -21,7 +21,7 @@ pub(super) struct Caller {
 impl Caller {
     /// The caller under the names `users`, or else under the subject of its certificate.
     pub(super) fn actor<'a>(&'a self, users: &'a str) -> Actor<'a> {
-        let users = self.subject.as_deref().filter(|_| users.is_empty()).unwrap_or(users);
+        let users = if users.is_empty() { self.subject.as_deref().unwrap_or_default() } else { users };
         Actor { address: Some(self.address), session: None, users }
     }
 

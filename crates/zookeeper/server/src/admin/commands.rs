@@ -253,8 +253,9 @@ fn last_snapshot(clients: &Clients, _: &Call<'_>) -> CommandReply {
 
 fn leader(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let core = clients.core();
-    let Some(leader) = core.status().leader.filter(|_| !core.config().is_standalone()) else {
-        return Err("server is not initialized".to_owned());
+    let leader = match core.status().leader {
+        Some(leader) if !core.config().is_standalone() => leader,
+        _ => return Err("server is not initialized".to_owned()),
     };
     let servers = core.servers();
     let leader_address = servers.servers.get(&leader).and_then(|server| server.addresses.first());

@@ -161,12 +161,17 @@ impl Upload {
             TrySendError::Closed(_) => ErrorCode::BadArguments,
         })?;
         self.deadline += Duration::from_secs_f64(data.len() as f64 / UPLOAD_BYTES_PER_SECOND_MIN);
-        let rejection = (!data.is_empty() && Instant::now() > self.deadline).then_some("the upload is too slow");
-        if data.is_empty() || rejection.is_some() {
-            (self.pieces, self.result) = (None, rejection.map(|reason| reply(Err(reason.to_owned()))));
+        if data.is_empty() {
+            self.pieces = None;
+            self.result = None;
+        } else if Instant::now() > self.deadline {
+            self.pieces = None;
+            self.result = Some(reply(Err("the upload is too slow".to_owned())));
+            permit.send(Err(Aborted));
+            return Err(ErrorCode::BadArguments);
         }
-        permit.send(rejection.map_or(Ok(data.clone()), |_| Err(Aborted)));
-        rejection.map_or(Ok(()), |_| Err(ErrorCode::BadArguments))
+        permit.send(Ok(data.clone()));
+        Ok(())
     }
 }
 

@@ -86,7 +86,10 @@ async fn verify_token(clients: Rc<Clients>, pool: BlockingPool, id: ConnectionId
 fn authorization_id(rules: &NameRules, removes_host: bool, removes_realm: bool, full_name: &str) -> Option<String> {
     let principal = Principal::parse(full_name)?;
     let Some(short) = rules.short_name(principal) else { return Some(full_name.to_owned()) };
-    let host = principal.host.filter(|_| !removes_host).map(|host| format!("/{host}")).unwrap_or_default();
+    let host = match principal.host {
+        Some(host) if !removes_host => format!("/{host}"),
+        _ => String::new(),
+    };
     Some(if removes_realm { format!("{short}{host}") } else { format!("{short}{host}@{}", principal.realm) })
 }
 

@@ -181,13 +181,17 @@ impl State {
 
 // Release the lock first, or the woken task would block on it.
 fn wake_server(mut state: MutexGuard<'_, State>, should_wake: bool) {
-    let waker = state.server_waker.take_if(|_| should_wake);
+    let waker = if should_wake { state.server_waker.take() } else { None };
     drop(state);
-    waker.into_iter().for_each(Waker::wake);
+    if let Some(waker) = waker {
+        waker.wake();
+    }
 }
 
 fn wake_client(mut state: MutexGuard<'_, State>, should_wake: bool) {
-    let waker = state.client_waker.take_if(|_| should_wake);
+    let waker = if should_wake { state.client_waker.take() } else { None };
     drop(state);
-    waker.into_iter().for_each(Waker::wake);
+    if let Some(waker) = waker {
+        waker.wake();
+    }
 }

@@ -93,7 +93,9 @@ impl EntrypointFiles {
 
 /// Missing parents follow the umask, because root may go on to give only the directory itself to the server's user.
 pub(super) fn create_data_dir(dir: &Path) -> std::io::Result<()> {
-    dir.parent().map_or(Ok(()), fs::create_dir_all)?;
+    if let Some(parent) = dir.parent() {
+        fs::create_dir_all(parent)?;
+    }
     storage::permissions::create_dir_all(dir)
 }
 

@@ -277,11 +277,10 @@ impl ConfiguredValues {
 impl LocatedValue {
     /// Rejects an invalid value, or warns if Java tolerates it. Returns false if the default applies.
     fn validate(&mut self, key: &ZooCfgKey, warnings: &mut Vec<String>) -> Result<bool, ConfigError> {
-        let Some(expected) =
-            key.kind.validation_error(&self.value).filter(|_| !(self.value.is_empty() && key.default.is_empty()))
-        else {
+        if self.value.is_empty() && key.default.is_empty() {
             return Ok(true);
-        };
+        }
+        let Some(expected) = key.kind.validation_error(&self.value) else { return Ok(true) };
         if key.defaults_if_invalid(&self.value) {
             let default = if key.default.is_empty() { "none" } else { key.default };
             warnings.push(format!("{} must be {expected}: ignored (default: {default})", self.redacted()));

@@ -262,7 +262,7 @@ impl LogWorker {
 /// The logs that a purge keeps for the backup. They yield only when the server is about to stop for lack of space, after it has
 /// reported `disk_full`: an outage of the archive must not become one of the ensemble.
 pub(crate) fn backup_need(unarchived: Option<Position>, space: SpaceLevel) -> Option<BackupNeed> {
-    unarchived.filter(|_| space < SpaceLevel::Full).map(BackupNeed::new)
+    if space < SpaceLevel::Full { unarchived.map(BackupNeed::new) } else { None }
 }
 
 #[cfg(test)]

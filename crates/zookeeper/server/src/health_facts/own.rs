@@ -83,8 +83,10 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
 
 fn forgotten(config: &Config, protocol: &ProtocolStatus, is_corrupt: bool) -> Option<Forgotten> {
     // Without corruption, only the archive's data makes the protocol wait as in a repair.
-    let archive =
-        config.backup.as_ref().filter(|_| protocol.is_repairing && !is_corrupt).map(|backup| backup.location.to_string());
+    let archive = match &config.backup {
+        Some(backup) if protocol.is_repairing && !is_corrupt => Some(backup.location.to_string()),
+        _ => None,
+    };
     (protocol.has_forgotten || archive.is_some()).then(|| Forgotten {
         accept_command: accept_command(config),
         awaited: protocol.awaited_voters.iter().map(|id| id.0.to_string()).collect(),
@@ -116,7 +118,7 @@ fn monitors(core: &ReplicaThreadState) -> impl Iterator<Item = (&'static str, Ex
         core.active_client_tls().map(|tls| ("client", tls.expiry().clone())),
         config.peer_tls.as_ref().map(|tls| ("quorum", tls.expiry().clone())),
         // The admin server presents the same certificate as the peer ports.
-        config.admin_tls.as_ref().filter(|_| config.peer_tls.is_none()).map(|tls| ("admin", tls.expiry().clone())),
+        if config.peer_tls.is_some() { None } else { config.admin_tls.as_ref().map(|tls| ("admin", tls.expiry().clone())) },
     ];
     monitors.into_iter().flatten()
 }
@@ -149,7 +151,7 @@ fn links(core: &ReplicaThreadState) -> Vec<LinkFacts> {
         // The ACK of NEWLEADER names no transaction, and observers send no further ones.
         let acking = learner.filter(|learner| !learner.observer && learner.acked.index > 0);
         let measured = core.shared.recorders.link(id.0).facts(id.0.to_string(), is_up);
-        let tls_failure = tls.reason(id.0).filter(|_| !is_up);
+        let tls_failure = if is_up { None } else { tls.reason(id.0) };
         LinkFacts { acknowledged: acking.map(|learner| learner.acked.zxid()), tls_failure, ..measured }
     };
     core.servers().servers.keys().filter(is_expected).map(link).collect()

@@ -95,7 +95,7 @@ impl PeerIdentities {
         let applies = |stored: &Claim| retained != Retained::Nothing || !stored.sender.history.is_founded();
         let stored = read_identity(&self.disk)?.and_then(|text| Claim::decode(&text)).filter(applies);
         self.own.dir_id = stored.as_ref().and_then(|stored| stored.dir_id).or_else(|| DirId::new(random_u64()));
-        let stored = stored.filter(|_| retained == Retained::Everything);
+        let stored = if retained == Retained::Everything { stored } else { None };
         self.branch = stored.as_ref().and_then(|stored| stored.branch.clone()).unwrap_or_else(|| Branch::unknown(end));
         self.branch.clamp(end);
         match stored {

@@ -177,7 +177,7 @@ impl QuorumTransport {
         let endpoints = self.endpoints.borrow().get(&peer).cloned().unwrap_or_default();
         // The fallback may bypass the route that failed.
         let fallback =
-            self.fallback_endpoints.borrow().get(&peer).filter(|_| endpoints.iter().any(HostPort::is_wildcard)).cloned();
+            if endpoints.iter().any(HostPort::is_wildcard) { self.fallback_endpoints.borrow().get(&peer).cloned() } else { None };
         let mut addresses = Vec::new();
         for endpoint in candidates(&endpoints, fallback.as_ref()) {
             addresses.extend(Resolver::system().lookup(&endpoint.host, endpoint.port).await.unwrap_or_default());

@@ -78,7 +78,8 @@ impl ProtocolLoop {
     /// Passes this server's progress to its claims. Its record describes its log only if it serves, or `has_started` just now.
     pub(super) fn update_branch(&self, has_started: bool) {
         let zab = self.protocol.consensus();
-        let record = zab.peer_records().and_then(|records| records.get(zab.id())).filter(|_| has_started || zab.serving());
+        let record =
+            if has_started || zab.serving() { zab.peer_records().and_then(|records| records.get(zab.id())) } else { None };
         let served = record.map(|record| record.position.min(self.history_end()));
         self.identities.borrow_mut().on_progress(served, zab.last());
     }
@@ -110,7 +111,10 @@ impl ProtocolLoop {
     pub(super) fn poll_accepted_loss(&mut self) {
         let zab = self.protocol.consensus();
         let is_waiting = zab.state() == State::Looking && (zab.has_forgotten() || zab.has_diverged());
-        let Some(stored) = self.records.as_ref().filter(|_| is_waiting) else { return };
+        if !is_waiting {
+            return;
+        }
+        let Some(stored) = &self.records else { return };
         if stored.disk.remove(ACCEPT_LOSS).is_err() {
             return;
         }

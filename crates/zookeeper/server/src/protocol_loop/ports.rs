@@ -31,7 +31,7 @@ pub(super) struct OwnPorts {
 
 impl OwnPorts {
     pub(super) fn new(config: &Config, election: Rc<ElectionTransport>, quorum: Rc<QuorumTransport>) -> OwnPorts {
-        let local = config.own_server().filter(|_| !config.is_standalone());
+        let local = if config.is_standalone() { None } else { config.own_server() };
         let channel = |select| watch::Sender::new(local.map(|local| endpoints(local, select)).unwrap_or_default());
         OwnPorts {
             me: config.me(),

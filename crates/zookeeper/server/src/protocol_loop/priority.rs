@@ -24,7 +24,10 @@ impl ProtocolLoop {
         self.election.set_priority(announcement);
         let zab = self.protocol.consensus();
         let voters = &zab.configuration().voters;
-        let Some(notification) = zab.notification().filter(|_| zab.serving() && voters.contains(&zab.id())) else { return };
+        if !zab.serving() || !voters.contains(&zab.id()) {
+            return;
+        }
+        let Some(notification) = zab.notification() else { return };
         for &peer in voters.iter().filter(|&&peer| peer != zab.id()) {
             // Java logs every notification.
             let is_java = self.status.peer_infos.is_quorate(peer) == Some(false);

@@ -82,7 +82,10 @@ pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogRead
 /// for a leader that has data, as after the corruption of its own.
 pub(super) async fn guard_empty_start(config: &Config, recovered: &mut Recovered) -> std::result::Result<(), StartError> {
     let is_empty = recovered.last == Position::ZERO && recovered.repair_bound.is_none();
-    let Some(backup) = config.backup.as_ref().filter(|_| is_empty) else { return Ok(()) };
+    if !is_empty {
+        return Ok(());
+    }
+    let Some(backup) = &config.backup else { return Ok(()) };
     let Some(owner) = archive::find_owner(&backup.location, Product::ZooKeeper).await else { return Ok(()) };
     if !owner.has_address(&Site::new(config).map_err(StartError::Thread)?.addresses(&config.ensemble)) {
         return Ok(());

@@ -186,9 +186,11 @@ async fn start_and_serve(
 
     let accepts_loss = store.warnings.iter().any(|warning| matches!(warning, Warning::LossAccepted));
     let open_records = |dir_id| StoredRecords::open(data_disk.clone(), dir_id, retained == Retained::Everything, accepts_loss);
-    let dir_id = identities.dir_id().filter(|_| !config.is_standalone());
+    let dir_id = if config.is_standalone() { None } else { identities.dir_id() };
     let (mut records, records_thread) = dir_id.map(open_records).transpose().map_err(StartError::Thread)?.unzip();
-    records.iter_mut().filter(|_| is_restored).for_each(StoredRecords::end_divergence);
+    if is_restored && let Some(records) = &mut records {
+        records.end_divergence();
+    }
     if let Some(recorded) = records.as_ref().and_then(|records| records.position_of(config.me())) {
         identities.check_rollback(recorded, end)?;
     }

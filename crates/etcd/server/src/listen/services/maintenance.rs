@@ -55,7 +55,9 @@ impl Maintenance for MaintenanceService {
                 "this member is repairing its storage: it does not lead until it has recovered its lost entries".to_owned(),
             );
         }
-        errors.extend(ctx.status.overdue_promotion().filter(|_| status.role == Role::Leader));
+        if status.role == Role::Leader {
+            errors.extend(ctx.status.overdue_promotion());
+        }
         errors.extend(machine.alarms.iter().map(|alarm| format!("memberID:{} alarm:{} ", alarm.member, alarm_name(alarm.alarm))));
 
         Ok(Response::new(pb::StatusResponse {

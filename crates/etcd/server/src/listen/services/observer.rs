@@ -106,7 +106,9 @@ impl<'a> CallObserver<'a> {
         if self.method.class == MethodClass::Administrative {
             self.user = self.user();
         }
-        if let Some(audit) = self.ctx.audit.as_ref().filter(|_| self.method.class != MethodClass::Read) {
+        if let Some(audit) = &self.ctx.audit
+            && self.method.class != MethodClass::Read
+        {
             self.origin = Some(audit.origin(self.name(), self.client.address, self.user()));
         }
         if !is_admitted || message.len() > KEPT_BYTES_MAX {
@@ -187,7 +189,10 @@ impl<'a> CallObserver<'a> {
             changes.push(summarized.unwrap_or_else(|| attempts::read(self.name(), &self.message)));
         }
 
-        if let Some(audit) = self.ctx.audit.as_ref().filter(|_| !is_audited && !changes.is_empty()) {
+        if let Some(audit) = &self.ctx.audit
+            && !is_audited
+            && !changes.is_empty()
+        {
             let origin = origin.unwrap_or_else(|| audit.origin(self.name(), self.client.address, None));
             let (user, error) = (self.user(), error.map(Status::message));
             audit.record(
@@ -226,7 +231,8 @@ impl<'a> CallObserver<'a> {
         if self.summary.is_none() {
             let text = self.request_text();
             let key = load::request_key(self.method.path, &self.message).to_vec();
-            let message = Some(std::mem::take(&mut self.message)).filter(|_| may_decode).unwrap_or_default();
+            let message = std::mem::take(&mut self.message);
+            let message = if may_decode { message } else { Bytes::new() };
             let is_needed = !self.is_recorded && self.may_be_recorded();
             let attempted = if is_needed { attempts::attempted(self.name(), &message) } else { Vec::new() };
             let read = is_needed.then(|| attempts::read(self.name(), &message));

@@ -89,7 +89,7 @@ pub(crate) async fn serve(
     let Some((stream, user, first)) = accepted else { return };
 
     // The certificate name identifies a user only if client certificates are required (etcd: AuthInfoFromTLS).
-    let user = user.filter(|_| config.client_tls.require_client_certificate);
+    let user = if config.client_tls.require_client_certificate { user } else { None };
     let guards =
         Guards { apis, is_secure: stream.is_secure(), has_certificate_user: user.is_some(), is_over_limit: slot.is_over_limit() };
     let client = Client { address, certificate_user: user };

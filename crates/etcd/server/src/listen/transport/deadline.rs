@@ -21,7 +21,8 @@ impl Deadline {
     pub(super) const NONE: Deadline = Deadline(None);
 
     pub(super) fn from_grpc(timeout: &HeaderValue) -> Result<Deadline, Status> {
-        match parse(timeout).filter(|_| timeout.len() <= TIMEOUT_BYTES_MAX) {
+        let parsed = if timeout.len() <= TIMEOUT_BYTES_MAX { parse(timeout) } else { None };
+        match parsed {
             None => Err(Status::internal("malformed grpc-timeout: expected up to 8 digits and one of H, M, S, m, u, n")),
             Some(Duration::ZERO) => Err(exceeded()),
             Some(timeout) => Ok(Deadline(Instant::now().checked_add(timeout))),

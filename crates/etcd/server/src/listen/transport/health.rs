@@ -84,7 +84,9 @@ pub(super) async fn check_health(ctx: &ClientServiceContext, excluded: &[&str], 
 
     // The serializable check is a liveness probe, and must pass without a quorum.
     let startup = ctx.status.startup();
-    if let Some(reason) = startup.not_ready_reason().filter(|_| !serializable || startup == StartupState::Replaying) {
+    if let Some(reason) = startup.not_ready_reason()
+        && (!serializable || startup == StartupState::Replaying)
+    {
         return Health::unhealthy(reason);
     }
 

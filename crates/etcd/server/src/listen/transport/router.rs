@@ -64,15 +64,15 @@ impl PerConnectionRouter {
 
     /// Waits until the member has withdrawn. Its clients must then move to another.
     pub(super) async fn withdrawn(&self) {
-        match self.services.get().filter(|_| self.guards.apis != ClientPortApis::MetricsOnly) {
-            Some(services) => services.ctx.status.withdrawn().await,
-            None => std::future::pending().await,
+        match self.services.get() {
+            Some(services) if self.guards.apis != ClientPortApis::MetricsOnly => services.ctx.status.withdrawn().await,
+            _ => std::future::pending().await,
         }
     }
 
     /// Waits until the member's pod sends its clients to other pods.
     pub(super) async fn dismissed(&self) {
-        let services = self.services.get().filter(|_| self.guards.apis != ClientPortApis::MetricsOnly);
+        let services = if self.guards.apis == ClientPortApis::MetricsOnly { None } else { self.services.get() };
         match services.and_then(|services| services.ctx.config.managed.as_ref()) {
             Some(managed) => managed.management.clients_dismissed().await,
             None => std::future::pending().await,
@@ -86,12 +86,13 @@ impl PerConnectionRouter {
     /// Routes an HTTP/2 request.
     pub(super) fn call(self: &Arc<Self>, head: Head, mut body: RequestBody, responder: Responder) -> CallFuture {
         let router = self.clone();
-        let timeout = head.field(TIMEOUT).filter(|_| head.is_grpc());
+        let timeout = if head.is_grpc() { head.field(TIMEOUT) } else { None };
         let deadline = timeout.map(|timeout| (Deadline::from_grpc(timeout), responder.abort_handle()));
 
         let call = Box::pin(async move {
-            let Some(services) = router.services.get().filter(|_| head.is_grpc() && router.guards.offers_grpc()) else {
-                return router.call_as_http(head, body, responder).await;
+            let services = match router.services.get() {
+                Some(services) if head.is_grpc() && router.guards.offers_grpc() => services,
+                _ => return router.call_as_http(head, body, responder).await,
             };
 
             let method = services.methods.by_grpc_path(head.path());

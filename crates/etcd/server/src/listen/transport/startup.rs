@@ -27,7 +27,10 @@ pub(super) async fn admit(services: &Services, path: &str, budgets: &Budgets) ->
     } else if waits_for_startup(ctx.status.startup(), is_watch) {
         let _ = timeout(if is_watch { Duration::MAX } else { ctx.config.request_timeout() }, ctx.status.serving()).await;
     }
-    ctx.status.startup().not_ready_reason().map_or(Ok(()), |reason| Err(retry_elsewhere(format!("quorate: {reason}"))))
+    match ctx.status.startup().not_ready_reason() {
+        Some(reason) => Err(retry_elsewhere(format!("quorate: {reason}"))),
+        None => Ok(()),
+    }
 }
 
 fn waits_for_startup(state: StartupState, is_watch: bool) -> bool {

@@ -42,7 +42,7 @@ pub(super) async fn response(
 
     let query = Query::parse(request.uri().query().unwrap_or_default());
     let mut call = tonic::Request::from_http(request);
-    if let Some(user) = client.certificate_user.clone().filter(|_| could_use_grpc) {
+    if could_use_grpc && let Some(user) = client.certificate_user.clone() {
         call.extensions_mut().insert(user);
     }
 

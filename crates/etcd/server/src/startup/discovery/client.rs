@@ -44,7 +44,7 @@ pub(super) struct Client {
 impl Client {
     pub(super) async fn connect(service: &DiscoveryService, url: &Url, tls: &Connector) -> Result<Client, ServiceError> {
         // The path of a Unix socket is not a valid authority.
-        let uri = url.as_str().parse().ok().filter(|_| url.as_str().starts_with("http"));
+        let uri = if url.as_str().starts_with("http") { url.as_str().parse().ok() } else { None };
         let mut endpoint = Endpoint::from(uri.unwrap_or(Uri::from_static("http://localhost"))).timeout(service.request_timeout);
         if !service.dial_timeout.is_zero() {
             endpoint = endpoint.connect_timeout(service.dial_timeout);

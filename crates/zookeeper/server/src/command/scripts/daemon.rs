@@ -93,7 +93,9 @@ pub(super) fn stop(environment: &Environment) -> Result<ExitCode, String> {
         eprintln!("quorate: removing the stale pid file {}: its server is not running", pid_file.path.display());
     }
     print_progress("Stopping");
-    server.map_or(Ok(()), terminate).inspect_err(|_| println!("FAILED TO STOP"))?;
+    if let Some(pid) = server {
+        terminate(pid).inspect_err(|_| println!("FAILED TO STOP"))?;
+    }
     // A supervisor may have started a new server already.
     let removed = if pid_file.running_server()?.is_none() { pid_file.remove() } else { Ok(()) };
     println!("STOPPED");

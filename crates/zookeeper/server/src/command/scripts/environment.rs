@@ -61,9 +61,9 @@ impl Environment {
     }
 
     pub(super) fn data_dirs(&self) -> Result<DataDirs, String> {
-        match container_files().filter(|_| !self.config.exists()) {
-            Some(files) => Ok(DataDirs { data: files.dirs[0].clone(), log: files.dirs[1].clone() }),
-            None => DataDirs::read(&self.config),
+        match container_files() {
+            Some(files) if !self.config.exists() => Ok(DataDirs { data: files.dirs[0].clone(), log: files.dirs[1].clone() }),
+            _ => DataDirs::read(&self.config),
         }
     }
 }

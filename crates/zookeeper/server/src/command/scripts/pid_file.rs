@@ -50,7 +50,9 @@ impl PidFile {
     }
 
     pub(super) fn write(&self, pid: u32) -> Result<(), String> {
-        self.path.parent().map_or(Ok(()), fs::create_dir_all).map_err(cannot("create the directory of", &self.path))?;
+        if let Some(parent) = self.path.parent() {
+            fs::create_dir_all(parent).map_err(cannot("create the directory of", &self.path))?;
+        }
         fs::write(&self.path, pid.to_string()).map_err(cannot("write", &self.path))
     }
 

@@ -66,7 +66,10 @@ impl ConfiguredValues {
     /// A standalone server honors `jute.maxbuffer` in zoo.cfg, so it may reject requests that Java accepts.
     pub(in super::super) fn lower_buffer_warning(&self) -> Option<String> {
         const BUFFER: &str = "jute.maxbuffer";
-        let entry = self.values.get(BUFFER).filter(|_| self.is_from_file(BUFFER))?;
+        let entry = self.values.get(BUFFER)?;
+        if !self.is_from_file(BUFFER) {
+            return None;
+        }
         let (location, setting) = (&entry.location, entry.redacted());
         (self.number(BUFFER) < ConfiguredValues::default().number(BUFFER)).then(|| {
             format!(

@@ -45,7 +45,7 @@ pub(super) async fn verify(
         (received.configuration.unwrap_or_default(), received.notification.state == State::Leading)
     };
     let claim = frame.strip_prefix(TAG).or(priority::comment(&text)).and_then(Claim::decode);
-    if let Some(leader) = claim.as_ref().filter(|_| is_leading) {
+    if is_leading && let Some(leader) = &claim {
         election.identities.borrow_mut().on_elected_peer(leader);
     }
     let verified = election.identities.borrow_mut().verify_voter(sid, claim.as_ref(), priority::split(&text).1, is_rejection);

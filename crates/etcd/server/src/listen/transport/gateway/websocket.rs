@@ -148,7 +148,9 @@ impl WebSocketCall {
                     }
                 }
                 // Unless the method streams requests, discard further messages and read only to detect the close.
-                requests = requests.filter(|_| takes_many);
+                if !takes_many {
+                    requests = None;
+                }
             }
         };
 
