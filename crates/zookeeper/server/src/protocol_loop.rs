@@ -2,10 +2,13 @@
 //! [replica](crate::replica_loop), and runs on a dedicated thread if the server has more than one.
 
 mod contacts;
+mod disk_threads;
+mod links;
 mod peer_records;
 mod peers;
 mod ports;
 mod priority;
+mod replica_outbox;
 mod restore;
 mod servers;
 
@@ -19,25 +22,29 @@ use crate::engine::{Protocol, ProtocolRunner};
 use crate::error::FatalError;
 use crate::journal::DecisionLog;
 use crate::membership::Memberships;
-use crate::messages::{MessageFromProtocol, MessageFromReplica, PreparedRestore};
+use crate::messages::{MessageFromProtocol, MessageFromReplica};
 use crate::metrics::MetricsTransitionTracker;
 use crate::peer::election::ElectionTransport;
 use crate::peer::identity::PeerIdentities;
-use crate::peer::inbox::{Inbox, PeerConnectionId, PeerEvent};
+use crate::peer::inbox::{Inbox, PeerEvent};
 use crate::peer::quorum::QuorumTransport;
-use crate::reconfig::DynamicConfigFiles;
 use crate::status::{SharedStatus, lock};
 use bytes::Bytes;
-use consensus::{FetchRecipient, Input, LinkKind, LinkLoss, NodeId, Position, Role, SmallMap, SmallSet};
+use consensus::{FetchRecipient, Input, LinkKind, LinkLoss, NodeId, Position, Role};
+use contacts::Contacts;
+use disk_threads::DiskThreads;
+use links::Links;
 use logfile::Stage;
 use ports::OwnPorts;
 use replica::{Diagnostic, InputBatch, NetworkOp, Notice, ProtocolIo, ProtocolReport, StorageOp, event_loop};
+use replica_outbox::ReplicaOutbox;
+use restore::RestoreState;
 use runtime::clock::{Clock, ClockJumpDetector, wall};
-use runtime::contacts::ContactTracker;
 use runtime::panic_watch::PanicWatch;
 use runtime::protocol_queues::ProtocolInputQueues;
 use runtime::replica_queue;
 use runtime::timer::LoopTimer;
+use servers::MembershipState;
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -47,7 +54,7 @@ use tracing::{error, info, warn};
 use zab::{Decision, LeaveReason, Message, Packet, SplitDecision};
 use zookeeper_member::iteration::pass_to_protocol;
 use zookeeper_storage::PublishedSnapshot;
-use zookeeper_wire::config::{Ensemble, UnreadableMembership, ensemble_state, reconfigure, reconfigure_single_address};
+use zookeeper_wire::config::{UnreadableMembership, ensemble_state, reconfigure, reconfigure_single_address};
 use zookeeper_wire::quorum::SenderInfo;
 
 /// The `Send` components from which the protocol loop is built on its thread.
@@ -72,52 +79,32 @@ pub(crate) struct ProtocolLoopParts {
     pub(crate) panic_watch: PanicWatch,
 }
 
-struct ProtocolLoop {
+/// Connects the [`replica::ProtocolLoop`] of Zab to the disk threads, the peers and the replica loop.
+struct ZooKeeperProtocolIo {
     config: Config,
     clock: Clock,
     protocol: replica::ProtocolLoop<Protocol>,
+    disk: DiskThreads,
+    replica_outbox: ReplicaOutbox,
+    restore: RestoreState,
+
     memberships: Memberships,
+    membership_state: MembershipState,
+    /// Stops the server after this iteration.
+    unreadable_membership: Option<UnreadableMembership>,
     identities: Rc<RefCell<PeerIdentities>>,
     /// `None` on a standalone server.
     records: Option<StoredRecords>,
+
     election: Rc<ElectionTransport>,
     quorum: Rc<QuorumTransport>,
     ports: OwnPorts,
-    log: Sender<LogCommand>,
-    data: Sender<SnapshotAndFetchCommand>,
-    snapshot_transfers: SnapshotTransfers,
+    links: Links,
+    contacts: Contacts,
+
     status: Arc<SharedStatus>,
     journal: DecisionLog,
-    to_replica: mpsc::UnboundedSender<MessageFromProtocol>,
-    /// Messages to send to the replica at the end of the iteration.
-    replica_outbox: Vec<MessageFromProtocol>,
-    latest_snapshot: Option<PublishedSnapshot>,
-    /// The current connection of each link. Events from any other connection are ignored.
-    connections: SmallMap<(NodeId, LinkKind), PeerConnectionId>,
-    /// The highest connection id when each peer's link was last closed. Queued events up to that id are stale.
-    closed_through: SmallMap<NodeId, PeerConnectionId>,
-    /// Log reads for peers, deferred until their outboxes drain.
-    deferred_fetches: SmallMap<NodeId, consensus::Fetch>,
-    contacts: ContactTracker,
-    /// The learners of this server's latest leadership that have not looked for a leader since.
-    recent_learners: SmallSet<NodeId>,
     metrics_tracker: MetricsTransitionTracker,
-    /// Set if reconfig is enabled and the files are writable.
-    files: Option<DynamicConfigFiles>,
-    /// The membership versions in those files.
-    stored_versions: Vec<Position>,
-    /// The active membership with its wildcards resolved: the base of the next reconfig.
-    membership_text: Bytes,
-    /// The memberships that each peer has sent over its current election connection.
-    peer_memberships: SmallMap<NodeId, Vec<Ensemble>>,
-    /// A restore to install after this iteration.
-    restore: Option<PreparedRestore>,
-    /// A restore that this iteration has received, with the membership version in its tree.
-    requested_restore: Option<(PreparedRestore, i64)>,
-    /// The notification of a membership change, which follows the reports of the current effects.
-    membership_change: Option<MessageFromProtocol>,
-    /// Stops the server after this iteration.
-    unreadable_membership: Option<UnreadableMembership>,
     /// The last transaction that the timeline has as committed.
     marked_commit: Position,
 }
@@ -158,39 +145,26 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     );
     election.start_tls_check(parts.status.recorders.tls.clone());
 
-    let mut event_loop = ProtocolLoop {
-        files: DynamicConfigFiles::new(&config),
-        // A leader pings at least twice per tick.
-        contacts: ContactTracker::new(config.tick * 3 / 4, |id| id.0.to_string()),
+    let mut event_loop = ZooKeeperProtocolIo {
+        membership_state: MembershipState::new(&config),
+        contacts: Contacts::new(config.tick),
         config,
         clock,
         protocol: replica::ProtocolLoop::new(parts.protocol, clock.now()),
+        disk: DiskThreads::new(parts.log, parts.data, snapshot_transfers, parts.latest_snapshot),
+        replica_outbox: ReplicaOutbox::new(parts.to_replica),
+        restore: RestoreState::default(),
         memberships,
+        unreadable_membership: None,
         identities,
         records: parts.records,
         election,
         quorum,
         ports,
-        log: parts.log,
-        data: parts.data,
-        snapshot_transfers,
+        links: Links::default(),
         status: parts.status,
         journal: parts.journal,
-        to_replica: parts.to_replica,
-        replica_outbox: Vec::new(),
-        latest_snapshot: parts.latest_snapshot,
-        connections: SmallMap::new(),
-        closed_through: SmallMap::new(),
-        deferred_fetches: SmallMap::new(),
-        recent_learners: SmallSet::new(),
         metrics_tracker: MetricsTransitionTracker::default(),
-        stored_versions: Vec::new(),
-        membership_text: Bytes::new(),
-        peer_memberships: SmallMap::new(),
-        restore: None,
-        requested_restore: None,
-        membership_change: None,
-        unreadable_membership: None,
         marked_commit: Position::ZERO,
     };
 
@@ -201,16 +175,16 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
     };
     // Log now: the replica loop also reports the error, but may be busy.
     error!(%error, "protocol loop stopped");
-    let _ = event_loop.to_replica.send(MessageFromProtocol::Stopped(error));
+    event_loop.replica_outbox.stop(error);
 }
 
-impl ProtocolLoop {
+impl ZooKeeperProtocolIo {
     async fn run(&mut self, mut queues: ProtocolInputQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
         let (mut timer, mut clock_jumps) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
         let mut batch = InputBatch::default();
 
         loop {
-            timer.set(self.protocol.deadline().min(self.contacts.deadline()));
+            timer.set(self.protocol.deadline().min(self.contacts.tracker.deadline()));
             let read_peers = self.protocol.reads_peers();
             queues.fill(&mut batch, &mut timer, read_peers, self.protocol.awaits_applied()).await;
 
@@ -229,7 +203,7 @@ impl ProtocolLoop {
             self.end_iteration();
             self.record_contacts(read_peers);
 
-            if let Some(restore) = self.restore.take()
+            if let Some(restore) = self.restore.take_accepted()
                 && let Err(error) = self.finish_restore(restore, &mut queues.disk).await
             {
                 return error;
@@ -238,7 +212,7 @@ impl ProtocolLoop {
     }
 
     fn end_iteration(&mut self) {
-        self.replica_outbox.extend(self.membership_change.take());
+        self.replica_outbox.release_membership_change();
         if self.protocol.consensus_mut().take_drain_request() {
             self.replica_outbox.push(MessageFromProtocol::DrainClients);
         }
@@ -251,10 +225,8 @@ impl ProtocolLoop {
         self.publish();
 
         // Must come last: nothing may be proposed between the check and the restore.
-        if let Some((restore, membership_version)) = self.requested_restore.take() {
-            self.begin_restore(restore, membership_version);
-        }
-        self.send_to_replica();
+        self.begin_requested_restore();
+        self.replica_outbox.flush();
     }
 
     /// Publishes the protocol's status to the replica loop.
@@ -269,7 +241,7 @@ impl ProtocolLoop {
         if let Some(reconfig) = &self.config.reconfig {
             let change = if reconfig.multi_address { reconfigure } else { reconfigure_single_address };
             *lock(&self.status.ensemble) = ensemble_state(protocol, reconfig.voters_min).map(|state| znodes::EnsembleState {
-                config: self.membership_text.clone(),
+                config: self.membership_state.text(),
                 change,
                 ..state
             });
@@ -290,13 +262,6 @@ impl ProtocolLoop {
         }
     }
 
-    fn send_to_replica(&mut self) {
-        for message in self.replica_outbox.drain(..) {
-            // If the replica loop has exited, it has reported the error.
-            let _ = self.to_replica.send(message);
-        }
-    }
-
     fn handle(&mut self, input: Input<Message>) {
         self.protocol.step(|protocol, now, effects| pass_to_protocol(protocol, now, input, effects));
     }
@@ -305,9 +270,9 @@ impl ProtocolLoop {
     fn fetch(&mut self, fetch: consensus::Fetch) {
         match fetch.reader {
             FetchRecipient::Peer(peer) if !self.quorum.is_drained(peer) => {
-                self.deferred_fetches.insert(peer, fetch);
+                self.links.defer_fetch(peer, fetch);
             }
-            _ => self.send_to_data_thread(SnapshotAndFetchCommand::Fetch(fetch)),
+            _ => self.disk.send_to_data_thread(SnapshotAndFetchCommand::Fetch(fetch)),
         }
     }
 
@@ -315,7 +280,7 @@ impl ProtocolLoop {
         let Message::Packet(packet @ Packet::Snapshot { position }) = message else {
             unreachable!("SendSnapshot carries a Snapshot packet");
         };
-        let snapshot = self.snapshot_transfers.send(*position, self.status.rewrites.clone());
+        let snapshot = self.disk.open_snapshot(*position, self.status.rewrites.clone());
         self.quorum.send_snapshot(to, packet, snapshot);
     }
 
@@ -360,14 +325,14 @@ impl ProtocolLoop {
 
         match *decision {
             Decision::Left { leader, because: LeaveReason::Silence { .. } } => {
-                self.contacts.on_leader_silent(self.protocol.now(), leader)
+                self.contacts.tracker.on_leader_silent(self.protocol.now(), leader)
             }
             Decision::Leads { .. } => {
-                self.recent_learners = SmallSet::new();
+                self.contacts.clear_learners();
                 self.on_learner_claim(&[]);
             }
             Decision::Serves { epoch, .. } => {
-                self.recent_learners = SmallSet::new();
+                self.contacts.clear_learners();
                 self.identities.borrow_mut().on_following(epoch);
                 self.check_leader_is_listed();
             }
@@ -380,18 +345,9 @@ impl ProtocolLoop {
             _ => {}
         }
     }
-
-    // If a disk thread has exited, it reports the error itself.
-    fn send_to_log_thread(&self, command: LogCommand) {
-        let _ = self.log.send(command);
-    }
-
-    fn send_to_data_thread(&self, command: SnapshotAndFetchCommand) {
-        let _ = self.data.send(command);
-    }
 }
 
-impl ProtocolIo for ProtocolLoop {
+impl ProtocolIo for ZooKeeperProtocolIo {
     type Core = Protocol;
     type PeerEvent = PeerEvent;
     type DiskEvent = DiskEvent;
@@ -412,7 +368,7 @@ impl ProtocolIo for ProtocolLoop {
             DiskEvent::Fetched { reader, entries } => self.handle(Input::Fetched { reader, entries }),
             DiskEvent::Saved(durable) => {
                 self.metrics_tracker.on_snapshot_saved(&mut lock(&self.status.metrics), self.protocol.now());
-                self.latest_snapshot = Some(durable.clone());
+                self.disk.on_snapshot_saved(durable.clone());
                 self.replica_outbox.push(MessageFromProtocol::Saved(durable));
             }
             DiskEvent::Installed { position, tree } => {
@@ -444,7 +400,7 @@ impl ProtocolIo for ProtocolLoop {
             }
             MessageFromReplica::AcquireLeadership => self.request_leadership(),
             MessageFromReplica::Restore { restore, membership_version } => {
-                self.requested_restore = Some((*restore, membership_version));
+                self.restore.request(*restore, membership_version);
             }
         }
     }
@@ -455,8 +411,10 @@ impl ProtocolIo for ProtocolLoop {
     }
 
     fn before_effects(&mut self) -> Result<(), FatalError> {
-        self.replica_outbox.extend(self.membership_change.take());
-        self.membership_change = self.persist_memberships()?;
+        self.replica_outbox.release_membership_change();
+        if let Some(change) = self.persist_memberships()? {
+            self.replica_outbox.hold_membership_change(change);
+        }
         self.persist_previous_memberships();
         Ok(())
     }
@@ -472,31 +430,16 @@ impl ProtocolIo for ProtocolLoop {
                 if let Some(last) = last_position(&persists) {
                     self.mark(Stage::Appended, last);
                 }
-                self.send_to_log_thread(LogCommand::Persist(persists));
+                self.disk.send_to_log_thread(LogCommand::Persist(persists));
             }
             StorageOp::Fetch(fetch) => self.fetch(fetch),
             StorageOp::SaveSnapshot { snapshot, chunks } => {
                 self.metrics_tracker.on_snapshot_started(self.protocol.now());
-                self.send_to_data_thread(SnapshotAndFetchCommand::Save { position: snapshot.position, chunks });
+                self.disk.send_to_data_thread(SnapshotAndFetchCommand::Save { position: snapshot.position, chunks });
             }
-            StorageOp::CompactLog { .. } => {
-                if let Some(snapshot) = self.latest_snapshot.clone() {
-                    self.send_to_log_thread(LogCommand::Roll(snapshot));
-                }
-            }
-            StorageOp::InstallSnapshot { snapshot, entries } => {
-                let staged = self.snapshot_transfers.take_staged();
-                // The protocol installs each received snapshot at most once, and before the next one arrives.
-                let staged = staged.filter(|staged| staged.sealed.position() == snapshot.position).ok_or_else(|| {
-                    FatalError::Data(format!("cannot install the snapshot at {}: it is no longer staged", snapshot.position))
-                })?;
-                self.send_to_data_thread(SnapshotAndFetchCommand::Merge { received: staged, entries });
-            }
-            StorageOp::DiscardSnapshot => {
-                if let Some(staged) = self.snapshot_transfers.take_staged() {
-                    staged.sealed.discard()?;
-                }
-            }
+            StorageOp::CompactLog { .. } => self.disk.roll_log(),
+            StorageOp::InstallSnapshot { snapshot, entries } => self.disk.install_snapshot(snapshot.position, entries)?,
+            StorageOp::DiscardSnapshot => self.disk.discard_snapshot()?,
         }
         Ok(())
     }
@@ -517,8 +460,8 @@ impl ProtocolIo for ProtocolLoop {
             }
             NetworkOp::Connect { peer, link: LinkKind::Quorum } => {
                 // The peer is now the leader, so any existing link to it is stale.
-                self.connections.remove(&(peer, LinkKind::Quorum));
-                self.closed_through.insert(peer, self.quorum.last_connection_id());
+                self.links.remove(peer, LinkKind::Quorum);
+                self.links.close_through(peer, self.quorum.last_connection_id());
                 if self.protocol.consensus().observer_master() == Some(peer) {
                     self.quorum.connect_to_master(peer);
                 } else {
@@ -528,7 +471,7 @@ impl ProtocolIo for ProtocolLoop {
             // Election connections are opened on demand.
             NetworkOp::Connect { .. } => {}
             NetworkOp::Disconnect { peer, link: LinkKind::Quorum } => {
-                self.closed_through.insert(peer, self.quorum.last_connection_id());
+                self.links.close_through(peer, self.quorum.last_connection_id());
                 self.quorum.close(peer);
                 self.remove_connection(peer, LinkKind::Quorum, LinkLoss::Lost);
             }
@@ -562,7 +505,7 @@ impl ProtocolIo for ProtocolLoop {
                     let action = format!("transfer leadership to server {}, which has a higher priority", transfer.peer.0);
                     Actor::default().log(&action, "started");
                 }
-                self.journal.record(self.contacts.on_notice(self.protocol.now(), notice), notice.to_string());
+                self.journal.record(self.contacts.tracker.on_notice(self.protocol.now(), notice), notice.to_string());
             }
         }
     }

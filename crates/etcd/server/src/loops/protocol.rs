@@ -53,7 +53,8 @@ pub(crate) struct ProtocolOutputs {
     pub(crate) journal: DecisionLogger,
 }
 
-pub(crate) struct ProtocolLoop {
+/// Connects the [`replica::ProtocolLoop`] of Raft to the disk threads, the peers and the replica loop.
+pub(crate) struct EtcdProtocolIo {
     protocol: replica::ProtocolLoop<Protocol>,
     clock: Clock,
     outputs: ProtocolOutputs,
@@ -73,9 +74,9 @@ pub(crate) struct ProtocolLoop {
     divergence: Option<String>,
 }
 
-impl ProtocolLoop {
-    pub(crate) fn new(protocol: ProtocolRunner, peers_file: PeersFile, clock: Clock, outputs: ProtocolOutputs) -> ProtocolLoop {
-        ProtocolLoop {
+impl EtcdProtocolIo {
+    pub(crate) fn new(protocol: ProtocolRunner, peers_file: PeersFile, clock: Clock, outputs: ProtocolOutputs) -> EtcdProtocolIo {
+        EtcdProtocolIo {
             protocol: replica::ProtocolLoop::new(protocol, clock.now()),
             clock,
             contacts: ContactTracker::new(outputs.transport.shared.election_timeout / 2, |id| id.to_string()),
@@ -251,7 +252,7 @@ impl ProtocolLoop {
     }
 }
 
-impl ProtocolIo for ProtocolLoop {
+impl ProtocolIo for EtcdProtocolIo {
     type Core = Protocol;
     type PeerEvent = PeerEvent;
     type DiskEvent = DiskThreadsEvent;

@@ -13,7 +13,7 @@ use crate::disk::{self, DataCommand, DiskThreadsEvent, LogCommand, ReadCommand, 
 use crate::error::{FatalError, StartError};
 use crate::listen::{ClientServiceContext, Listeners};
 use crate::loops::messages::{MessageFromProtocol, MessageFromReplica};
-use crate::loops::protocol::{ProtocolInputs, ProtocolLoop, ProtocolOutputs};
+use crate::loops::protocol::{EtcdProtocolIo, ProtocolInputs, ProtocolOutputs};
 use crate::loops::replica::{ReplicaInputs, ReplicaLoop, ReplicaOutputs};
 use crate::loops::types::{ProtocolRunner, Replica};
 use crate::loops::watch_streams::Streams;
@@ -146,7 +146,7 @@ fn start(
     let (scrub, backup) = (wiring.start_scrub(mirrors)?, wiring.start_backup(log_reader)?);
 
     let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
-    let protocol = ProtocolLoop::new(protocol, peers_file, clock, wiring.protocol_outputs(to_replica, peer_events));
+    let protocol = EtcdProtocolIo::new(protocol, peers_file, clock, wiring.protocol_outputs(to_replica, peer_events));
     let (replica, replica_stopped) = wiring.start_replica(replica, data_repair.is_some(), clients, to_protocol, from_protocol)?;
 
     let Wiring { member, journal, root, .. } = wiring;

@@ -14,7 +14,7 @@ use crate::config::Config;
 use crate::decision_log::DecisionLogger;
 use crate::error::FatalError;
 use crate::listen::Listeners;
-use crate::loops::protocol::{ProtocolInputs, ProtocolLoop};
+use crate::loops::protocol::{EtcdProtocolIo, ProtocolInputs};
 use crate::peer::{Transport, TransportState};
 use crate::shared::handle::ReplicaHandle;
 use crate::shared::status::SharedStatus;
@@ -44,7 +44,7 @@ pub(super) struct RunningMemberParts {
     pub me: NodeId,
     pub cluster: u64,
     pub client_addresses: Vec<SocketAddr>,
-    pub protocol: (ProtocolLoop, ProtocolInputs),
+    pub protocol: (EtcdProtocolIo, ProtocolInputs),
     pub replica: SpawnedLoopHandle,
     /// Receives the error that stopped the replica.
     pub replica_stopped: oneshot::Receiver<FatalError>,

@@ -1,7 +1,7 @@
 //! The I/O of the rule for [a server that has forgotten](consensus::PeerRecords): `version-2/quorate.peers`, the reports to peers, and
 //! the operator's acceptance of a loss.
 
-use super::ProtocolLoop;
+use super::ZooKeeperProtocolIo;
 use crate::admin_log::Actor;
 use crate::messages::MessageFromProtocol;
 use consensus::{Consensus as _, DirId, Input, NodeId, PeerRecords, Position};
@@ -62,7 +62,7 @@ impl StoredRecords {
     }
 }
 
-impl ProtocolLoop {
+impl ZooKeeperProtocolIo {
     /// Passes the records to a protocol that has taken no step yet.
     pub(super) fn enable_records(&mut self) {
         let (Some(stored), zab) = (&mut self.records, self.protocol.consensus_mut()) else { return };

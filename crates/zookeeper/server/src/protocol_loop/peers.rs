@@ -1,21 +1,21 @@
 //! Handles peer events. Events from any but the current connection of a link are ignored.
 
-use super::ProtocolLoop;
+use super::ZooKeeperProtocolIo;
 use crate::disk::SnapshotAndFetchCommand;
-use crate::peer::inbox::{PeerConnectionId, PeerEvent};
+use crate::peer::inbox::PeerEvent;
 use consensus::{Input, LinkKind, LinkLoss, NodeId, Position};
 use tracing::info;
 use zab::{Message, Notification, Packet, State};
 use zookeeper_wire::quorum::PacketExtras;
 
-impl ProtocolLoop {
+impl ZooKeeperProtocolIo {
     pub(super) fn on_peer_event(&mut self, event: PeerEvent) {
         match event {
-            PeerEvent::Connected { peer, link: LinkKind::Quorum, connection } if self.is_stale(peer, connection) => {}
+            PeerEvent::Connected { peer, link: LinkKind::Quorum, connection } if self.links.is_stale(peer, connection) => {}
             PeerEvent::Connected { peer, link, connection } => {
                 self.remove_connection(peer, link, LinkLoss::Lost);
                 info!(%peer, ?link, "connected");
-                self.connections.insert((peer, link), connection);
+                self.links.insert(peer, link, connection);
                 self.status.links.mark_up(peer, link);
                 if link == LinkKind::Quorum
                     && let Some((local, remote)) = self.quorum.socket_addresses(peer)
@@ -30,7 +30,7 @@ impl ProtocolLoop {
                 }
             }
             PeerEvent::Disconnected { peer, link, connection, loss } => {
-                if self.is_current(peer, link, connection) {
+                if self.links.is_current(peer, link, connection) {
                     info!(%peer, ?link, ?loss, "disconnected");
                     self.remove_connection(peer, link, loss);
                 }
@@ -49,7 +49,7 @@ impl ProtocolLoop {
                 for (index, mut message) in messages.into_iter().enumerate() {
                     let extras = extras.next_if(|&(at, _)| at == index).map(|(_, extras)| extras);
                     // Recheck for each message: an earlier one may have closed the connection.
-                    if self.is_current(peer, link, connection) && !self.on_transfer_request(peer, &message) {
+                    if self.links.is_current(peer, link, connection) && !self.on_transfer_request(peer, &message) {
                         self.on_claim(&message, extras.as_ref());
                         self.on_packet_extras(peer, &mut message, extras);
                         self.handle(Input::Receive { from: peer, message });
@@ -59,27 +59,27 @@ impl ProtocolLoop {
             PeerEvent::SnapshotProgress { peer, connection } => {
                 // The transfer may outlast the leader timeout. A synthetic PING, which gets no reply in this phase, signals that
                 // the leader is alive.
-                if self.is_current(peer, LinkKind::Quorum, connection) {
+                if self.links.is_current(peer, LinkKind::Quorum, connection) {
                     self.note_contact(peer, LinkKind::Quorum, &[]);
                     let ping = Packet::Ping { last: Position::ZERO, touched: Vec::new() };
                     self.handle(Input::Receive { from: peer, message: Message::Packet(ping) });
                 }
             }
             PeerEvent::SnapshotReceived { peer, connection, message } => {
-                if self.is_current(peer, LinkKind::Quorum, connection) {
+                if self.links.is_current(peer, LinkKind::Quorum, connection) {
                     self.handle(Input::SnapshotArrived { from: peer, message });
                 }
             }
             PeerEvent::SnapshotSent { to, connection, delivered } => {
-                if self.is_current(to, LinkKind::Quorum, connection) {
+                if self.links.is_current(to, LinkKind::Quorum, connection) {
                     self.handle(Input::SnapshotSent { to, delivered });
                 }
             }
             PeerEvent::Drained { peer, connection } => {
-                if self.is_current(peer, LinkKind::Quorum, connection)
-                    && let Some(fetch) = self.deferred_fetches.remove(&peer)
+                if self.links.is_current(peer, LinkKind::Quorum, connection)
+                    && let Some(fetch) = self.links.take_deferred_fetch(peer)
                 {
-                    self.send_to_data_thread(SnapshotAndFetchCommand::Fetch(fetch));
+                    self.disk.send_to_data_thread(SnapshotAndFetchCommand::Fetch(fetch));
                 }
             }
             PeerEvent::MembershipReport { peer, memberships, from, is_quorate, accepts_clock_epochs } => {
@@ -88,7 +88,7 @@ impl ProtocolLoop {
                     self.protocol.consensus_mut().set_epoch_floor(0);
                 }
                 self.on_membership_report(peer, &memberships, from);
-                if self.connections.contains_key(&(peer, LinkKind::Election)) {
+                if self.links.is_connected(peer, LinkKind::Election) {
                     self.protocol.consensus_mut().set_peer_is_java(peer, !is_quorate);
                     self.status.peer_infos.record(peer, is_quorate, accepts_clock_epochs, memberships);
                 }
@@ -130,23 +130,14 @@ impl ProtocolLoop {
         }
     }
 
-    /// Whether the connection was closed before its `Connected` event was handled.
-    fn is_stale(&self, peer: NodeId, connection: PeerConnectionId) -> bool {
-        self.closed_through.get(&peer).is_some_and(|&closed| connection <= closed)
-    }
-
-    fn is_current(&self, peer: NodeId, link: LinkKind, connection: PeerConnectionId) -> bool {
-        self.connections.get(&(peer, link)) == Some(&connection)
-    }
-
     /// Removes a link's current connection and notifies the protocol.
     pub(super) fn remove_connection(&mut self, peer: NodeId, link: LinkKind, loss: LinkLoss) {
-        if self.connections.remove(&(peer, link)).is_some() {
+        if self.links.remove(peer, link) {
             self.status.links.mark_down(peer, link, loss);
             if link == LinkKind::Election {
-                self.peer_memberships.remove(&peer);
+                self.membership_state.forget_peer(peer);
             }
-            let fetch = if link == LinkKind::Quorum { self.deferred_fetches.remove(&peer) } else { None };
+            let fetch = if link == LinkKind::Quorum { self.links.take_deferred_fetch(peer) } else { None };
             self.handle(Input::Disconnected { peer, link, cause: loss });
             // Complete the deferred fetch, or the protocol would never issue another for this peer, even after it reconnects.
             if let Some(consensus::Fetch { reader, .. }) = fetch {

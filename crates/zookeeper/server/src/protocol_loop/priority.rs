@@ -1,19 +1,19 @@
 //! Connects the leader priority policy to Zab and the election port.
 
-use super::ProtocolLoop;
+use super::ZooKeeperProtocolIo;
 use consensus::{Consensus, LinkKind};
 use replica::{PriorityAnnouncement, PriorityView};
 use std::sync::atomic::Ordering;
 
-impl ProtocolLoop {
+impl ZooKeeperProtocolIo {
     pub(super) fn poll_leader_priority(&mut self) {
-        let election_links = self.connections.keys().filter(|(_, link)| *link == LinkKind::Election);
+        let election_links = self.links.connected().filter(|&(_, link)| link == LinkKind::Election);
         self.protocol.poll_priority(|zab| PriorityView {
             configuration: zab.configuration(),
             committed: zab.committed().zxid(),
             applied: zab.applied().zxid(),
             successors: zab.successors().collect(),
-            election_links: election_links.map(|&(peer, _)| peer).collect(),
+            election_links: election_links.map(|(peer, _)| peer).collect(),
             keeps_leadership: self.status.is_restoring.load(Ordering::Relaxed),
         });
     }
@@ -31,7 +31,7 @@ impl ProtocolLoop {
         for &peer in voters.iter().filter(|&&peer| peer != zab.id()) {
             // Java logs every notification.
             let is_java = self.status.peer_infos.is_quorate(peer) == Some(false);
-            if !is_java || !self.connections.contains_key(&(peer, LinkKind::Election)) {
+            if !is_java || !self.links.is_connected(peer, LinkKind::Election) {
                 self.election.send(peer.0 as i64, &notification);
             }
         }

@@ -2,7 +2,7 @@
 //!
 //! A restore is rejected in an ensemble with Java servers; `status::peer_infos` gives the reason.
 
-use super::ProtocolLoop;
+use super::ZooKeeperProtocolIo;
 use crate::admin_log::Actor;
 use crate::assemble;
 use crate::config::Config;
@@ -25,7 +25,26 @@ use zookeeper_wire::config::Ensemble;
 /// Interval between heartbeats while a snapshot is installed.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
-impl ProtocolLoop {
+/// A restore on its way through one iteration.
+#[derive(Default)]
+pub(super) struct RestoreState {
+    /// A restore that this iteration has received, with the membership version in its tree.
+    requested: Option<(PreparedRestore, i64)>,
+    /// A restore to install after this iteration.
+    accepted: Option<PreparedRestore>,
+}
+
+impl RestoreState {
+    pub(super) fn request(&mut self, restore: PreparedRestore, membership_version: i64) {
+        self.requested = Some((restore, membership_version));
+    }
+
+    pub(super) fn take_accepted(&mut self) -> Option<PreparedRestore> {
+        self.accepted.take()
+    }
+}
+
+impl ZooKeeperProtocolIo {
     pub(super) fn request_leadership(&self) {
         if let Some((leader, request)) = restore::leadership_request(self.protocol.consensus()) {
             self.election.send(leader.0 as i64, &request);
@@ -49,11 +68,12 @@ impl ProtocolLoop {
     }
 
     /// Stops the replica, unless the snapshot's zxid or membership is outdated.
-    pub(super) fn begin_restore(&mut self, restore: PreparedRestore, membership_version: i64) {
+    pub(super) fn begin_requested_restore(&mut self) {
+        let Some((restore, membership_version)) = self.restore.requested.take() else { return };
         match self.check_restore(&restore, membership_version) {
             Ok(()) => {
                 self.replica_outbox.push(MessageFromProtocol::Restoring);
-                self.restore = Some(restore);
+                self.restore.accepted = Some(restore);
             }
             Err(reason) => restore.reject(reason),
         }
@@ -77,12 +97,12 @@ impl ProtocolLoop {
     ) -> Result<(), FatalError> {
         let PreparedRestore { snapshot, epoch_floor, reply, .. } = restore;
         let hard_state = restore::hard_state(self.protocol.consensus(), epoch_floor);
-        self.send_to_log_thread(LogCommand::Persist(vec![Persist {
+        self.disk.send_to_log_thread(LogCommand::Persist(vec![Persist {
             ticket: Ticket(0),
             hard_state: Some(hard_state),
             append: None,
         }]));
-        self.send_to_data_thread(SnapshotAndFetchCommand::Replace(snapshot));
+        self.disk.send_to_data_thread(SnapshotAndFetchCommand::Replace(snapshot));
 
         // The snapshot passes through both disk threads, so all their events for the old replica arrive first.
         let (position, tree) = loop {
@@ -104,7 +124,7 @@ impl ProtocolLoop {
         let replica = Box::new(self.restart(hard_state, position, *tree));
         self.publish();
         self.replica_outbox.push(MessageFromProtocol::Restored { replica, reply });
-        self.send_to_replica();
+        self.replica_outbox.flush();
         Ok(())
     }
 
@@ -143,12 +163,12 @@ impl ProtocolLoop {
         self.protocol.restart(protocol);
         self.enable_records();
 
-        self.deferred_fetches.clear();
-        for (peer, link) in self.connections.keys().copied().collect::<Vec<_>>() {
+        self.links.clear_deferred_fetches();
+        for (peer, link) in self.links.connected().collect::<Vec<_>>() {
             if link == LinkKind::Quorum {
-                self.closed_through.insert(peer, self.quorum.last_connection_id());
+                self.links.close_through(peer, self.quorum.last_connection_id());
                 self.quorum.close(peer);
-                self.connections.remove(&(peer, link));
+                self.links.remove(peer, link);
                 self.status.links.mark_down(peer, link, LinkLoss::Lost);
             } else {
                 // Replay the peer's memberships, which are reported only once per connection.

@@ -1,10 +1,13 @@
 //! Tracks the memberships that peers report, and persists the active ones.
 
-use super::ProtocolLoop;
+use super::ZooKeeperProtocolIo;
+use crate::config::Config;
 use crate::error::FatalError;
 use crate::messages::MessageFromProtocol;
+use crate::reconfig::DynamicConfigFiles;
 use crate::status::lock;
-use consensus::{LinkKind, NodeId};
+use bytes::Bytes;
+use consensus::{LinkKind, NodeId, Position, SmallMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 use tracing::{error, warn};
@@ -12,7 +15,38 @@ use zab::{Message, Packet, ReconfigInfo};
 use zookeeper_wire::config::{Ensemble, ensemble_from_membership, membership};
 use zookeeper_wire::quorum::PacketExtras;
 
-impl ProtocolLoop {
+/// The stored and the reported forms of the memberships.
+pub(super) struct MembershipState {
+    /// Set if reconfig is enabled and the files are writable.
+    files: Option<DynamicConfigFiles>,
+    /// The membership versions in those files.
+    stored_versions: Vec<Position>,
+    /// The active membership with its wildcards resolved: the base of the next reconfig.
+    text: Bytes,
+    /// The memberships that each peer has sent over its current election connection.
+    by_peer: SmallMap<NodeId, Vec<Ensemble>>,
+}
+
+impl MembershipState {
+    pub(super) fn new(config: &Config) -> MembershipState {
+        MembershipState {
+            files: DynamicConfigFiles::new(config),
+            stored_versions: Vec::new(),
+            text: Bytes::new(),
+            by_peer: SmallMap::new(),
+        }
+    }
+
+    pub(super) fn text(&self) -> Bytes {
+        self.text.clone()
+    }
+
+    pub(super) fn forget_peer(&mut self, peer: NodeId) {
+        self.by_peer.remove(&peer);
+    }
+}
+
+impl ZooKeeperProtocolIo {
     /// Passes the membership or designated leader attached to a message to the protocol.
     pub(super) fn on_packet_extras(&mut self, peer: NodeId, message: &mut Message, extras: Option<PacketExtras>) {
         if self.config.reconfig.is_none() {
@@ -25,7 +59,7 @@ impl ProtocolLoop {
 
         let info = match (&*message, extras) {
             (Message::Notification(_), _) => {
-                let ensembles = self.peer_memberships.get(&peer).map(Vec::as_slice).unwrap_or_default();
+                let ensembles = self.membership_state.by_peer.get(&peer).map(Vec::as_slice).unwrap_or_default();
                 let pending = ensembles.iter().skip(1).map(Ensemble::configuration).collect();
                 ReconfigInfo { membership: ensembles.first().map(membership), pending, successor: None }
             }
@@ -55,28 +89,28 @@ impl ProtocolLoop {
     /// any.
     pub(super) fn persist_memberships(&mut self) -> Result<Option<MessageFromProtocol>, FatalError> {
         let protocol = self.protocol.consensus();
-        if protocol.memberships().map(|membership| membership.version).eq(self.stored_versions.iter().copied()) {
+        if protocol.memberships().map(|membership| membership.version).eq(self.membership_state.stored_versions.iter().copied()) {
             return Ok(None);
         }
 
-        self.stored_versions = protocol.memberships().map(|membership| membership.version).collect();
-        let ensembles: Result<Vec<Ensemble>, String> = protocol.memberships().map(ensemble_from_membership).collect();
+        self.membership_state.stored_versions = protocol.memberships().map(|membership| membership.version).collect();
+        let ensembles: Result<Vec<Ensemble>, _> = protocol.memberships().map(ensemble_from_membership).collect();
         let mut pending: Vec<_> = ensembles
-            .map_err(FatalError::Data)?
+            .map_err(|error| FatalError::Data(error.to_string()))?
             .into_iter()
             .map(|ensemble| self.memberships.resolve_wildcards(ensemble))
             .collect();
         let current = pending.remove(0);
 
         // The data directory has the memberships too, and takes precedence over outdated files.
-        if let Some(Err(error)) = self.files.as_mut().map(|files| files.store(&current, pending.last())) {
+        if let Some(Err(error)) = self.membership_state.files.as_mut().map(|files| files.store(&current, pending.last())) {
             error!(
                 "failed to write the dynamic configuration next to zoo.cfg: {error}. The membership is stored only in the data \
                  directory, where Java ZooKeeper does not read it: make the directory writable, then restart this server"
             );
         }
 
-        self.membership_text = current.to_string().into();
+        self.membership_state.text = current.to_string().into();
         let moves = self.ports.on_membership(&current);
         *lock(&self.status.servers) = Arc::new(current.clone());
         self.memberships.update_from_log(current, pending).map_err(|error| FatalError::Data(error.to_string()))?;
@@ -103,16 +137,17 @@ impl ProtocolLoop {
         }
 
         // An unknown server has no vote, so its memberships are ignored. Once a voter lists it, it reconnects and resends them.
-        if !self.connections.contains_key(&(peer, LinkKind::Election)) {
+        if !self.links.is_connected(peer, LinkKind::Election) {
             return;
         }
 
-        self.peer_memberships.insert(peer, ensembles.to_vec());
+        self.membership_state.by_peer.insert(peer, ensembles.to_vec());
         // Do not take leader addresses from an unlisted peer.
         let is_listed = self.memberships.servers().any(|(id, _)| id == peer);
         // Use `|` instead of `||`, so that both calls record the report.
         if is_listed && (self.memberships.record_reported(ensembles) | self.memberships.record_peer_current(peer, ensemble)) {
-            self.membership_text = self.memberships.resolve_wildcards(Ensemble::clone(&self.status.servers())).to_string().into();
+            self.membership_state.text =
+                self.memberships.resolve_wildcards(Ensemble::clone(&self.status.servers())).to_string().into();
             self.election.update_memberships(&self.memberships);
             self.quorum.update_memberships(&self.memberships);
         }
