@@ -87,7 +87,7 @@ fn load(mut values: FlagValues) -> Result<Config, ConfigError> {
         }
     })?;
     config.test_disk = storage::Disk::test_override();
-    settings.start().map_err(ConfigError::Invalid)?;
+    settings.start()?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }

@@ -33,7 +33,7 @@ use zookeeper_config::zk_env::server_flags;
 use zookeeper_config::{error, flags, jaas, process, properties, system_properties};
 
 pub use compatibility::key_table;
-pub use container::EntrypointFiles;
+pub use container::{EntrypointFiles, EntrypointWriteError};
 pub use dry_run::{check_jaas, dry_run};
 pub use scripts::{run_cleanup_script, run_initialize_script, run_script};
 
@@ -95,7 +95,7 @@ fn start_from_file(path: &Path) -> Result<ExitCode, ConfigError> {
     if let Some(files) = container_files()
         && !path.exists()
     {
-        files.write_id().map_err(ConfigError::Validation)?;
+        files.write_id().map_err(|error| ConfigError::Validation(error.to_string()))?;
     }
     start(load_values(path)?)
 }
@@ -110,7 +110,7 @@ fn load(mut values: ConfiguredValues) -> Result<Config, ConfigError> {
     let mut warnings = std::mem::take(&mut values.warnings);
     let mut config = config::config(&mut values, &mut warnings).inspect_err(|_| audit::record_failed_start(&values))?;
     config.test_disk = storage::Disk::test_override();
-    logging::start(&log_settings(&values, &config)?).map_err(ConfigError::Validation)?;
+    logging::start(&log_settings(&values, &config)?).map_err(|error| ConfigError::Validation(format!("{error:#}")))?;
     for note in &values.notes {
         tracing::info!("{note}");
     }

@@ -1,4 +1,4 @@
-//! Errors that prevent a server from starting, or stop it.
+//! Errors that prevent a server from starting, stop it, or rule out a restore.
 
 use std::net::SocketAddr;
 use storage::DiskError;
@@ -113,4 +113,25 @@ pub enum FatalError {
     /// A server thread panicked. The panic message is on stderr.
     #[error("a server thread panicked")]
     Panicked,
+}
+
+/// The reason why a restore was rejected before it changed any data.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum RestoreObstacle {
+    #[error(
+        "server {0} runs Java ZooKeeper, so a restore could leave servers with different trees: \
+         replace it first, or stop all servers and copy the same data directory to each"
+    )]
+    JavaServer(u64),
+    #[error(
+        "server {0} has not been seen since this server started and may run Java ZooKeeper: start it, or remove it \
+         from the membership"
+    )]
+    UnseenServer(u64),
+    #[error("a membership change is in progress: complete it first")]
+    MembershipChanging,
+    #[error("this server is not a voter: run the restore on a voter, which replicates the data to this server")]
+    NotVoter,
+    #[error("the leader or the membership changed while the snapshot was being written: retry the restore")]
+    Outdated,
 }

@@ -363,10 +363,18 @@ pub(crate) fn read(disk: &Disk) -> Result<StoredMemberships, StartError> {
     })
 }
 
-fn parse(text: &[u8]) -> Result<StoredMemberships, String> {
-    let text = std::str::from_utf8(text).map_err(|error| error.to_string())?;
+#[derive(Debug, thiserror::Error)]
+enum ParseError {
+    #[error("{0}")]
+    Encoding(std::str::Utf8Error),
+    #[error("{0}")]
+    Line(zookeeper_wire::config::BadLine),
+}
+
+fn parse(text: &[u8]) -> Result<StoredMemberships, ParseError> {
+    let text = std::str::from_utf8(text).map_err(ParseError::Encoding)?;
     let memberships = text.split("\n\n").filter(|membership| !membership.trim().is_empty());
-    let memberships = memberships.map(|membership| membership.parse::<Ensemble>().map_err(|error| error.to_string()));
+    let memberships = memberships.map(|membership| membership.parse::<Ensemble>().map_err(ParseError::Line));
     let all = memberships.filter(|membership| membership.as_ref().map_or(true, |membership| !membership.servers.is_empty()));
     Ok(StoredMemberships { all: all.collect::<Result<_, _>>()?, has_pending_marks: text.contains(PENDING_MARKER) })
 }

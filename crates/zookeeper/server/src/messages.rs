@@ -3,7 +3,7 @@
 use crate::config::ClientPort;
 use crate::disk::ReceivedSnapshot;
 use crate::engine::{Replica, Tree};
-use crate::error::FatalError;
+use crate::error::{FatalError, RestoreObstacle};
 use consensus::Position;
 use replica::{ProtocolCommand, ProtocolReport};
 use tokio::sync::oneshot;
@@ -34,7 +34,7 @@ pub(crate) enum MessageFromProtocol {
     /// The uploaded snapshot is installed in a new replica. The admin request waits for `reply`.
     Restored {
         replica: Box<Replica>,
-        reply: oneshot::Sender<Result<(), String>>,
+        reply: oneshot::Sender<Result<(), RestoreObstacle>>,
     },
     /// The protocol loop has exited with this error.
     Stopped(FatalError),
@@ -76,20 +76,15 @@ pub(crate) struct PreparedRestore {
     /// All future transactions must have a higher epoch.
     pub(crate) epoch_floor: u64,
     /// Receives `Ok` once the snapshot is installed here, or the reason why nothing was changed.
-    pub(crate) reply: oneshot::Sender<Result<(), String>>,
+    pub(crate) reply: oneshot::Sender<Result<(), RestoreObstacle>>,
 }
 
 impl PreparedRestore {
     /// Discards the snapshot and reports `reason` to the operator.
-    pub(crate) fn reject(self, reason: String) {
+    pub(crate) fn reject(self, reason: RestoreObstacle) {
         spawn_blocking(move || {
             let _ = self.snapshot.sealed.discard();
             let _ = self.reply.send(Err(reason));
         });
-    }
-
-    /// The error for a leader or membership change after the snapshot's zxid was assigned.
-    pub(crate) fn outdated_reason() -> String {
-        "the leader or the membership changed while the snapshot was being written: retry the restore".to_owned()
     }
 }

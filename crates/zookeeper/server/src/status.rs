@@ -13,6 +13,7 @@ pub(crate) use mutex::lock;
 
 use crate::disk::RewriteQueue;
 use crate::engine::Protocol;
+use crate::error::RestoreObstacle;
 use crate::metrics::MemberCounters;
 use crate::peer::election::ReportExchange;
 use crate::peer::quorum::LinkStats;
@@ -156,34 +157,25 @@ impl SharedStatus {
     }
 
     /// Fails if anything known so far rules out a restore on this server. The error includes the remedy.
-    pub(crate) fn check_restore_preconditions(&self, me: NodeId) -> Result<(), String> {
+    pub(crate) fn check_restore_preconditions(&self, me: NodeId) -> Result<(), RestoreObstacle> {
         if let Some(id) = self.peers(me).into_iter().find(|&id| self.peer_infos.is_quorate(id) == Some(false)) {
-            return Err(format!(
-                "server {} runs Java ZooKeeper, so a restore could leave servers with different trees: \
-                 replace it first, or stop all servers and copy the same data directory to each",
-                id.0
-            ));
+            return Err(RestoreObstacle::JavaServer(id.0));
         }
         let protocol = self.protocol();
         if protocol.is_membership_changing {
-            return Err("a membership change is in progress: complete it first".to_owned());
+            return Err(RestoreObstacle::MembershipChanging);
         }
         if !protocol.has_vote {
-            return Err(
-                "this server is not a voter: run the restore on a voter, which replicates the data to this server".to_owned()
-            );
+            return Err(RestoreObstacle::NotVoter);
         }
         Ok(())
     }
 
     /// Also requires every peer to be known to run Quorate. A leader receives notifications from all running servers.
-    pub(crate) fn check_restore_allowed(&self, me: NodeId) -> Result<(), String> {
+    pub(crate) fn check_restore_allowed(&self, me: NodeId) -> Result<(), RestoreObstacle> {
         self.check_restore_preconditions(me)?;
         match self.peers(me).into_iter().find(|&id| self.peer_infos.is_quorate(id).is_none()) {
-            Some(NodeId(id)) => Err(format!(
-                "server {id} has not been seen since this server started and may run Java ZooKeeper: start it, or remove it \
-                 from the membership"
-            )),
+            Some(NodeId(id)) => Err(RestoreObstacle::UnseenServer(id)),
             None => Ok(()),
         }
     }

@@ -7,7 +7,7 @@ use crate::shared::handle::Operation;
 use bytes::Bytes;
 use consensus::{NodeId, Role};
 use etcd_member::StartupState;
-use etcd_wire::url::{Address, Url};
+use etcd_wire::url::{Address, Url, UrlError};
 use keyspace::{AuthError, AuthRequest, Command, KeyspaceError, KeyspaceResponse, Member, Query, ROOT};
 use reconciler::{Change, ServerState};
 use runtime::management::{ManagedServer, confirm_timeout};
@@ -34,7 +34,28 @@ struct ManagedMember {
     root_password: Option<String>,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum ChangeError {
+    #[error(transparent)]
+    PeerUrl(#[from] PeerUrlError),
+    #[error("{}", describe_rejection(.0))]
+    Rejected(MembershipRejection),
+}
+
+/// The reason why a pod's peer URL cannot be derived.
+#[derive(Debug, thiserror::Error)]
+pub enum PeerUrlError {
+    /// The URL that provides the port is missing, or names a Unix socket.
+    #[error("the first of --listen-peer-urls must be a TCP address, such as http://0.0.0.0:2380")]
+    NotTcp,
+    /// The host is not valid in a URL.
+    #[error(transparent)]
+    Invalid(#[from] UrlError),
+}
+
 impl ManagedServer for ManagedMember {
+    type Error = ChangeError;
+
     async fn observe(&mut self, confirm: bool) -> Option<ServerState> {
         let MembershipChangeHandle { handle, shared_status, transport, .. } = self.membership.clone();
         // The protocol loop publishes its last index only after a request.
@@ -84,7 +105,7 @@ impl ManagedServer for ManagedMember {
         })
     }
 
-    async fn change(&mut self, change: Change, _: u64) -> Result<(), String> {
+    async fn change(&mut self, change: Change, _: u64) -> Result<(), ChangeError> {
         let changed = match change {
             Change::Add { id, host } => {
                 let url = peer_url(&self.config.initial_advertise_peer_urls, &host)?;
@@ -96,10 +117,7 @@ impl ManagedServer for ManagedMember {
                 self.membership.handle.transfer(Some(NodeId(successor))).await.map_err(MembershipRejection::NoResponse)
             }
         };
-        changed.map_err(|rejection| match rejection {
-            MembershipRejection::Known(error) => error.text().to_owned(),
-            other => format!("{other:?}"),
-        })
+        changed.map_err(ChangeError::Rejected)
     }
 }
 
@@ -141,12 +159,19 @@ impl ManagedMember {
     }
 }
 
+fn describe_rejection(rejection: &MembershipRejection) -> String {
+    match rejection {
+        MembershipRejection::Known(error) => error.text().to_owned(),
+        other => format!("{other:?}"),
+    }
+}
+
 /// The URL of `host`, with the scheme and the port of the first of `urls`.
-pub(crate) fn peer_url(urls: &[Url], host: &str) -> Result<Url, String> {
+pub(crate) fn peer_url(urls: &[Url], host: &str) -> Result<Url, PeerUrlError> {
     let Some((url, Address::Tcp { port, .. })) = urls.first().map(|url| (url, url.address())) else {
-        return Err("the first of --listen-peer-urls must be a TCP address, such as http://0.0.0.0:2380".to_owned());
+        return Err(PeerUrlError::NotTcp);
     };
-    Url::parse(&format!("{}://{host}:{port}", if url.is_secure() { "https" } else { "http" })).map_err(|error| error.to_string())
+    Url::parse(&format!("{}://{host}:{port}", if url.is_secure() { "https" } else { "http" })).map_err(PeerUrlError::Invalid)
 }
 
 fn host(url: &str) -> Option<String> {

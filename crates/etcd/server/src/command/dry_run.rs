@@ -10,6 +10,7 @@ use etcd_storage::layout::{Contents, Layout};
 use etcd_wire::url::{Address, Url};
 use journal::Event;
 use resolver::{Resolver, local_addresses};
+use std::fmt::Display;
 use std::fs;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::Path;
@@ -42,7 +43,7 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
                 "TLS for {side}: a listen URL uses https://, but no certificate is configured"
             )));
         }
-        check_certificates(settings).map_err(|reason| ConfigError::Invalid(format!("TLS for {side}: {reason}")))?;
+        check_certificates(side, settings)?;
     }
     crate::check_versions(&config).map_err(|error| ConfigError::Invalid(error.to_string()))?;
 
@@ -186,12 +187,13 @@ fn join_urls(urls: &[Url]) -> String {
 }
 
 /// Loads the certificates and keys as startup would.
-fn check_certificates(settings: &Settings) -> Result<(), String> {
+fn check_certificates(side: &str, settings: &Settings) -> Result<(), ConfigError> {
     if settings.identity.is_none() {
         return Ok(());
     }
-    let thread = HandshakeThread::start("tls").map_err(|error| error.to_string())?;
-    Acceptor::new(settings.clone(), thread).map(|_| ()).map_err(|error| error.to_string())
+    let invalid = |error: &dyn Display| ConfigError::Invalid(format!("TLS for {side}: {error}"));
+    let thread = HandshakeThread::start("tls").map_err(|error| invalid(&error))?;
+    Acceptor::new(settings.clone(), thread).map(drop).map_err(|error| invalid(&error))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 mod proxy;
 
 use super::{systemd, value};
+use anyhow::{Context, anyhow, bail};
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args, Parser};
 use cli::logging::{self, LogFormat};
@@ -66,7 +67,7 @@ pub(super) fn run(arguments: &[String]) -> ExitCode {
 
     let log = logging::Settings { level: "info".to_owned(), format: LogFormat::Json, outputs: vec!["stderr".to_owned()] };
     let result = logging::start(&log).and_then(|()| {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let result = runtime.block_on(async {
             let mut signals = Signals::listen();
             drop(cli::dump::listen(cli::dump::Stream::Stderr));
@@ -83,24 +84,24 @@ pub(super) fn run(arguments: &[String]) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("quorate: {error}");
+            eprintln!("quorate: {error:#}");
             ExitCode::FAILURE
         }
     }
 }
 
-async fn serve(options: Options) -> Result<(), String> {
+async fn serve(options: Options) -> anyhow::Result<()> {
     let endpoints = endpoints(&options).await?;
     let address = &options.listen_addr;
-    let listen_error = |error| format!("cannot listen on --listen-addr={address}: {error}");
     let any_host = if address.starts_with(':') { "0.0.0.0" } else { "" };
-    let listeners = listen(&format!("{any_host}{address}")).await.map_err(listen_error)?;
+    let listeners =
+        listen(&format!("{any_host}{address}")).await.with_context(|| format!("cannot listen on --listen-addr={address}"))?;
     let bound: Vec<SocketAddr> = listeners.iter().flat_map(TcpListener::local_addr).collect();
     let is_own = |target: SocketAddr| bound.iter().any(|bound| reaches(target, *bound));
     for Record { host, port, .. } in &endpoints {
         match Resolver::system().lookup(host, *port).await.map(|targets| targets.into_iter().any(is_own)) {
             Ok(true) => {
-                return Err(format!("SRV or endpoint ({host}:{port}) should not resolve to the gateway listen addr ({address})"));
+                bail!("SRV or endpoint ({host}:{port}) should not resolve to the gateway listen addr ({address})");
             }
             Ok(false) => {}
             Err(error) => warn!(%error, "failed to resolve endpoint host {host}; retrying when clients connect"),
@@ -130,7 +131,7 @@ fn reaches(target: SocketAddr, bound: SocketAddr) -> bool {
 }
 
 /// Returns the acceptable SRV records, or else `--endpoints`.
-async fn endpoints(options: &Options) -> Result<Vec<Record>, String> {
+async fn endpoints(options: &Options) -> anyhow::Result<Vec<Record>> {
     let Options { discovery_srv: domain, discovery_srv_name: suffix, trusted_ca_file: ca_file, .. } = options;
     if !ca_file.is_empty() && (domain.is_empty() || options.insecure_discovery) {
         warn!("--trusted-ca-file has no effect: it applies only to --discovery-srv without --insecure-discovery");
@@ -143,14 +144,14 @@ async fn endpoints(options: &Options) -> Result<Vec<Record>, String> {
         return Ok(options.endpoints.clone());
     }
 
-    let records = srv::lookup(srv::ETCD_CLIENT, suffix, domain).await.map_err(|error| error.to_string())?;
+    let records = srv::lookup(srv::ETCD_CLIENT, suffix, domain).await?;
     if options.insecure_discovery {
         return Ok(records);
     }
 
     let tls =
         (!ca_file.is_empty()).then(|| Connector::new(Settings { ca_file: Some(ca_file.into()), ..Settings::default() }, None));
-    let tls = tls.transpose().map_err(|error| format!("--trusted-ca-file: {error}"))?;
+    let tls = tls.transpose().map_err(|error| anyhow!("--trusted-ca-file: {error}"))?;
 
     let mut accepted = Vec::new();
     for record in records {

@@ -47,13 +47,14 @@ impl LogSettings {
     }
 
     /// Installs the global logger.
-    pub(super) fn start(&self) -> Result<(), String> {
-        match &self.rotation {
+    pub(super) fn start(&self) -> Result<(), ConfigError> {
+        let started = match &self.rotation {
             Some(rotation) => {
                 logging::start_with(&self.settings, &|path| Ok(Box::new(RotatingFile::open(Path::new(path), rotation)?)))
             }
             None => logging::start(&self.settings),
-        }
+        };
+        started.map_err(|error| ConfigError::Invalid(format!("{error:#}")))
     }
 }
 
@@ -87,12 +88,19 @@ fn read_rotation(values: &FlagValues, flag: &'static str, warnings: &mut Vec<Str
     parse_rotation(flag, json, warnings).map_err(|reason| ConfigError::Invalid(format!("--{flag}={json}: {reason}")))
 }
 
-fn parse_rotation(flag: &str, json: &str, warnings: &mut Vec<String>) -> Result<Rotation, String> {
-    let fields: Map<String, Value> =
-        serde_json::from_str(json).map_err(|error| format!("improperly formatted log rotation config: {error}"))?;
+#[derive(Debug, thiserror::Error)]
+enum RotationError {
+    #[error("improperly formatted log rotation config: {0}")]
+    Json(serde_json::Error),
+    #[error("invalid log rotation config: {key} must be {form}")]
+    WrongType { key: String, form: &'static str },
+}
+
+fn parse_rotation(flag: &str, json: &str, warnings: &mut Vec<String>) -> Result<Rotation, RotationError> {
+    let fields: Map<String, Value> = serde_json::from_str(json).map_err(RotationError::Json)?;
     let mut rotation = Rotation::default();
     for (key, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
-        let expected = |form: &str| format!("invalid log rotation config: {key} must be {form}");
+        let expected = |form| RotationError::WrongType { key: key.clone(), form };
         let switch = value.as_bool().ok_or_else(|| expected("true or false"));
         let limit = value.as_i64().ok_or_else(|| expected("an integer"));
         let limit = limit.map(|limit| usize::try_from(limit).ok().filter(|&limit| limit > 0));
@@ -123,9 +131,12 @@ mod tests {
     #[test]
     fn invalid_settings_are_reported() {
         let mut warnings = Vec::new();
-        assert!(parse_rotation("flag", "{", &mut warnings).unwrap_err().starts_with("improperly formatted"));
+        assert!(parse_rotation("flag", "{", &mut warnings).unwrap_err().to_string().starts_with("improperly formatted"));
         assert!(
-            parse_rotation("flag", r#"{"maxsize": "1"}"#, &mut warnings).unwrap_err().ends_with("maxsize must be an integer")
+            parse_rotation("flag", r#"{"maxsize": "1"}"#, &mut warnings)
+                .unwrap_err()
+                .to_string()
+                .ends_with("maxsize must be an integer")
         );
         assert_eq!(parse_rotation("flag", r#"{"maxsize": 0, "max_age": 1}"#, &mut warnings).unwrap().bytes_max, 100 << 20);
         assert_eq!(warnings.len(), 1);

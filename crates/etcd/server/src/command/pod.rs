@@ -9,6 +9,8 @@ use etcd_wire::bootstrap::MemberSpec;
 use reconciler::Start;
 use std::process::ExitCode;
 
+pub use crate::cluster::managed::PeerUrlError;
+
 /// The flags that the pod sets, or that would override its decisions.
 const RESERVED_FLAGS: [&str; 13] = [
     "name",
@@ -45,14 +47,14 @@ pub fn load(arguments: &[String], name: &str, host: &str) -> Result<Config, Exit
              remove the flag or its ETCD_ variable"
         )));
     }
-    let url = peer_url(&values.urls("listen-peer-urls"), host).map_err(invalid)?;
+    let url = peer_url(&values.urls("listen-peer-urls"), host).map_err(|error| invalid(error.to_string()))?;
     let identity =
         [format!("--name={name}"), format!("--initial-advertise-peer-urls={url}"), format!("--initial-cluster={name}={url}")];
     super::load(read(&[&identity, arguments].concat())?).map_err(|error| report_error(&error))
 }
 
 /// Sets the initial cluster. Only [`Start::Bootstrap`] can create a cluster, whatever the data directory contains.
-pub fn configure(config: &mut Config, start: &Start) -> Result<(), String> {
+pub fn configure(config: &mut Config, start: &Start) -> Result<(), PeerUrlError> {
     config.initial_cluster_state = ClusterState::Existing;
     match start {
         Start::Bootstrap(lineage) => {

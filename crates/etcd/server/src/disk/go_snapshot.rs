@@ -8,7 +8,7 @@
 //! The message that precedes the file carries the membership. Up to etcd 3.5, it takes precedence over the membership in the
 //! file.
 
-use super::snapshot::SnapshotChunk;
+use super::snapshot::{SnapshotChunk, SnapshotWriteError};
 use consensus::{NodeId, Snapshot};
 use etcd_migrate::backend::GoFile;
 use etcd_migrate::bolt::ReadAt;
@@ -47,14 +47,14 @@ pub(super) fn write(
     snapshot: &Snapshot,
     cluster: Membership,
     received: &mut mpsc::Receiver<SnapshotChunk>,
-) -> Option<Result<SealedData, String>> {
+) -> Option<Result<SealedData, SnapshotWriteError>> {
     let mut file = match dir.create_temp_file("from-go") {
         Ok(file) => file,
-        Err(error) => return Some(Err(error.to_string())),
+        Err(error) => return Some(Err(error.into())),
     };
     while let SnapshotChunk::Content(chunk) = received.blocking_recv()? {
         if let Err(error) = file.write_all(&chunk) {
-            return Some(Err(error.to_string()));
+            return Some(Err(error.into()));
         }
     }
     Some(convert(dir, from, snapshot, cluster, ReceivedFile(file)))
@@ -66,14 +66,11 @@ fn convert(
     snapshot: &Snapshot,
     cluster: Membership,
     file: ReceivedFile,
-) -> Result<SealedData, String> {
-    let mut file = GoFile::read(Path::new("the received database file"), file).map_err(|error| error.to_string())?;
+) -> Result<SealedData, SnapshotWriteError> {
+    let mut file = GoFile::read(Path::new("the received database file"), file)?;
     let contents = &mut file.contents;
     if contents.applied.index != snapshot.position.index {
-        return Err(format!(
-            "the snapshot metadata is for entry {}, but the database is at entry {}",
-            snapshot.position, contents.applied
-        ));
+        return Err(SnapshotWriteError::WrongGoPosition { declared: snapshot.position, actual: contents.applied });
     }
 
     let Membership { members, removed, cluster_version, .. } = cluster;
@@ -81,13 +78,16 @@ fn convert(
     if !members.is_empty() {
         (contents.members, contents.removed, contents.cluster_version) = (members, removed, cluster_version);
     } else if !contents.has_authoritative_members() {
-        return Err("neither the snapshot message nor the database has a valid membership".to_owned());
+        return Err(SnapshotWriteError::NoMembership);
     }
 
     let mut failure = None;
-    let mut chunks = file.chunks(&mut failure).map_err(|error| error.to_string())?;
+    let mut chunks = file.chunks(&mut failure)?;
     let result = dir.receive(&format!("from-{from}"), &mut chunks);
     drop(chunks);
     // A read failure truncates the stream and makes `receive` fail, so report that failure as the cause.
-    result.map_err(|error| failure.map_or_else(|| error.to_string(), |error| error.to_string()))
+    result.map_err(|error| match failure {
+        Some(cause) => SnapshotWriteError::GoFile(cause),
+        None => SnapshotWriteError::Receive(error),
+    })
 }

@@ -3,7 +3,7 @@
 use super::bolt_snapshot::{self, BoltSnapshotReader};
 use super::go_snapshot;
 use super::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
-use bytes::Bytes;
+use super::snapshot::{SnapshotReadError, SnapshotWriteError};
 use consensus::{Configuration, NodeId, Snapshot, StateMachine};
 use etcd_member::TransferBackoff;
 use etcd_migrate::export::ExportError;
@@ -109,19 +109,19 @@ impl SnapshotTransfers {
 
     /// Acquires the permit to receive a snapshot from the leader of `term`. A deposed leader's transfer is aborted if it has
     /// stalled, but not if it is still progressing or is complete.
-    async fn permit(&self, term: u64) -> Result<OwnedSemaphorePermit, String> {
-        let busy_error = || "another snapshot is being received".to_owned();
+    async fn permit(&self, term: u64) -> Result<OwnedSemaphorePermit, SnapshotWriteError> {
         if let Ok(permit) = self.receiving.clone().try_acquire_owned() {
             return Ok(permit);
         }
         {
             let previous = self.sender.lock().expect("lock poisoned");
             if previous.0 >= term {
-                return Err(busy_error());
+                return Err(SnapshotWriteError::Busy);
             }
             previous.1.send_replace(true);
         }
-        let permit = timeout(ABORT_TIMEOUT, self.receiving.clone().acquire_owned()).await.map_err(|_| busy_error())?;
+        let permit =
+            timeout(ABORT_TIMEOUT, self.receiving.clone().acquire_owned()).await.map_err(|_| SnapshotWriteError::Busy)?;
         Ok(permit.expect("semaphore is never closed"))
     }
 
@@ -133,10 +133,10 @@ impl SnapshotTransfers {
         term: u64,
         snapshot: Snapshot,
         go_membership: Option<Membership>,
-    ) -> Result<IncomingSnapshot, String> {
+    ) -> Result<IncomingSnapshot, SnapshotWriteError> {
         let permit = self.permit(term).await?;
         if !self.backoff.lock().expect("lock poisoned").allows(self.clock.now()) {
-            return Err("the last snapshot did not fit on the disk, which needs room for a second data file".to_owned());
+            return Err(SnapshotWriteError::NoSpace);
         }
 
         let (outdated_tx, outdated) = watch::channel(false);
@@ -177,7 +177,11 @@ impl SnapshotTransfers {
 }
 
 /// Writes all chunks to a new data file. Returns `None` if the transfer was aborted.
-fn write(dir: &DataFileDir, from: NodeId, chunk_rx: &mut mpsc::Receiver<SnapshotChunk>) -> Option<Result<SealedData, String>> {
+fn write(
+    dir: &DataFileDir,
+    from: NodeId,
+    chunk_rx: &mut mpsc::Receiver<SnapshotChunk>,
+) -> Option<Result<SealedData, SnapshotWriteError>> {
     let (mut ended, mut aborted) = (false, false);
     let mut chunks = std::iter::from_fn(|| match chunk_rx.blocking_recv() {
         Some(SnapshotChunk::Content(chunk)) => Some(chunk),
@@ -194,25 +198,21 @@ fn write(dir: &DataFileDir, from: NodeId, chunk_rx: &mut mpsc::Receiver<Snapshot
         Ok(sealed) if ended => Some(Ok(sealed)),
         Ok(sealed) => {
             let _ = sealed.discard();
-            (!aborted).then(|| Err("trailing data after the snapshot".to_owned()))
+            if aborted { None } else { Some(Err(SnapshotWriteError::TrailingData)) }
         }
         Err(_) if aborted => None,
-        Err(error) => Some(Err(error.to_string())),
+        Err(error) => Some(Err(error.into())),
     }
 }
 
 /// Checks that a snapshot's content matches its declared metadata.
-fn check(snapshot: &Snapshot, machine: &Machine) -> Result<(), String> {
+fn check(snapshot: &Snapshot, machine: &Machine) -> Result<(), SnapshotWriteError> {
     let (declared, actual) = (snapshot.position, machine.applied());
     if declared != actual {
-        return Err(format!("the snapshot declares position {declared} but ends at {actual}"));
+        return Err(SnapshotWriteError::WrongPosition { declared, actual });
     }
     let actual = configuration(machine.members());
-    if snapshot.configuration == actual {
-        Ok(())
-    } else {
-        Err("the snapshot's membership differs from the declared one".to_owned())
-    }
+    if snapshot.configuration == actual { Ok(()) } else { Err(SnapshotWriteError::WrongMembership) }
 }
 
 fn configuration<'a>(members: impl Iterator<Item = &'a Member>) -> Configuration {
@@ -230,25 +230,25 @@ impl SnapshotTransfers {
     }
 
     /// Returns the index of a snapshot taken now.
-    pub(crate) async fn applied_index(&self) -> Result<u64, String> {
+    pub(crate) async fn applied_index(&self) -> Result<u64, SnapshotReadError> {
         let file = self.file();
-        let read = move || file.stream().map(|stream| stream.head().applied.index).map_err(|error| error.to_string());
-        spawn_blocking(read).await.map_err(|error| error.to_string())?
+        let read = move || file.stream().map(|stream| stream.head().applied.index).map_err(SnapshotReadError::Data);
+        spawn_blocking(read).await?
     }
 
     /// Opens the latest snapshot for sending.
-    pub(crate) async fn open(&self) -> Result<OutgoingSnapshot, String> {
+    pub(crate) async fn open(&self) -> Result<OutgoingSnapshot, SnapshotReadError> {
         let file = self.file();
-        spawn_blocking(move || open(&file)).await.map_err(|error| error.to_string())?
+        spawn_blocking(move || open(&file)).await?
     }
 }
 
 /// Streams a snapshot of the data file's current state. The data that it references stays pinned until the transfer ends.
-fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
-    let mut stream = file.stream().map_err(|error| error.to_string())?;
+fn open(file: &DataFile) -> Result<OutgoingSnapshot, SnapshotReadError> {
+    let mut stream = file.stream()?;
     let head = stream.head();
     if head.members.is_empty() {
-        return Err("there is no snapshot to send".to_owned());
+        return Err(SnapshotReadError::Empty);
     }
     let snapshot = Snapshot { position: head.applied, configuration: configuration(head.members.iter()) };
     let (chunk_tx, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
@@ -257,7 +257,7 @@ fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
         while let Some(chunk) = stream.next_chunk(CHUNK_BYTES).transpose() {
             storage::pace(CHUNK_BYTES);
             let failed = chunk.is_err();
-            let chunk: Result<Bytes, String> = chunk.map_err(|error| error.to_string());
+            let chunk = chunk.map_err(SnapshotReadError::Data);
             if chunk_tx.blocking_send(chunk).is_err() || failed {
                 return;
             }
@@ -269,17 +269,17 @@ fn open(file: &DataFile) -> Result<OutgoingSnapshot, String> {
 
 impl SnapshotTransfers {
     /// Opens the latest snapshot in the format that Go members expect.
-    pub(crate) async fn open_for_go(&self) -> Result<OutgoingSnapshot, String> {
-        let mut file = self.export().await.map_err(|error| error.to_string())?;
+    pub(crate) async fn open_for_go(&self) -> Result<OutgoingSnapshot, SnapshotReadError> {
+        let mut file = self.export().await?;
         let cluster = file.cluster().clone();
         if cluster.members.is_empty() {
-            return Err("there is no snapshot to send".to_owned());
+            return Err(SnapshotReadError::Empty);
         }
         let snapshot = Snapshot { position: cluster.position, configuration: configuration(cluster.members.values()) };
         let (chunk_tx, chunks) = mpsc::channel(BUFFERED_CHUNKS_MAX);
         spawn(async move {
             loop {
-                let chunk = file.next_chunk_for_go(CHUNK_BYTES).await.map_err(|error| error.to_string());
+                let chunk = file.next_chunk_for_go(CHUNK_BYTES).await.map_err(SnapshotReadError::Export);
                 let (failed, ended) = (chunk.is_err(), chunk.as_ref().is_ok_and(bytes::Bytes::is_empty));
                 if ended || chunk_tx.send(chunk).await.is_err() || failed {
                     return;
@@ -315,7 +315,7 @@ mod tests {
     }
 
     /// Receives a complete snapshot of an empty keyspace.
-    async fn receive_empty(transfers: &SnapshotTransfers) -> Result<IncomingSnapshotPermit, String> {
+    async fn receive_empty(transfers: &SnapshotTransfers) -> Result<IncomingSnapshotPermit, SnapshotWriteError> {
         let empty = Snapshot { position: Position::ZERO, configuration: Configuration::default() };
         let mut machine = Keyspace::<MemoryValues>::new();
         let mut cursor = machine.begin_snapshot();
@@ -334,7 +334,7 @@ mod tests {
         let transfers = transfers(dir.path());
 
         let permit = receive_empty(&transfers).await.unwrap();
-        assert_eq!(receive_empty(&transfers).await.unwrap_err(), "another snapshot is being received");
+        assert_eq!(receive_empty(&transfers).await.unwrap_err().to_string(), "another snapshot is being received");
         assert!(transfers.take_received().is_some());
         drop(permit);
         // This snapshot is never announced to the protocol. It must not block the next one.

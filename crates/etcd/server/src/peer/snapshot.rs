@@ -7,10 +7,11 @@
 //!
 //! Numbers are big-endian. The receiver detects the format from the first bytes after the message.
 
-use super::http::{self, describe_response, read_response};
+use super::http::{self, HttpError, describe_response, read_response};
 use super::{Peer, Transport};
 use crate::disk::SnapshotTransfers;
 use crate::disk::snapshot::{IncomingSnapshot, IncomingSnapshotPermit, OutgoingSnapshot, SnapshotChunk, SnapshotFormat};
+use crate::disk::snapshot::{SnapshotReadError, SnapshotWriteError};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use consensus::{NodeId, Snapshot};
 use etcd_wire::peer::http::{OCTET_STREAM, SNAPSHOT};
@@ -81,6 +82,24 @@ impl SnapshotRejection {
     }
 }
 
+/// The reason why a snapshot was not delivered.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum SendError {
+    #[error("the peer is not in the data file's membership yet")]
+    NotListed,
+    #[error("the peer has no URL")]
+    NoUrl,
+    #[error(transparent)]
+    Read(#[from] SnapshotReadError),
+    #[error("{url}: {error}")]
+    Request { url: String, error: HttpError },
+    #[error("{url}: no progress for {waited:?}")]
+    Stalled { url: String, waited: Duration },
+    /// The status and the body of the peer's response.
+    #[error("{0}")]
+    Rejected(String),
+}
+
 /// Sends the latest snapshot to `to`. Returns true if the peer received all of it.
 pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message, source: Arc<SnapshotTransfers>) -> bool {
     let Some(peer) = transport.peer(to) else { return false };
@@ -90,7 +109,7 @@ pub(crate) async fn send(transport: Arc<Transport>, to: NodeId, message: Message
             true
         }
         Err(error) => {
-            warn!(%to, error, "could not send a snapshot");
+            warn!(%to, error = error.to_string(), "could not send a snapshot");
             false
         }
     }
@@ -101,13 +120,13 @@ pub(super) async fn try_send(
     peer: &Peer,
     term: u64,
     source: &SnapshotTransfers,
-) -> Result<Snapshot, String> {
+) -> Result<Snapshot, SendError> {
     // Wait until the data file lists the peer. Otherwise the peer would reject the snapshot, after a transfer that may take
     // minutes.
     let started = Instant::now();
     while !source.includes_member(peer.id).await {
         if started.elapsed() >= STALL_TIMEOUT {
-            return Err("the peer is not in the data file's membership yet".to_owned());
+            return Err(SendError::NotListed);
         }
         tokio::time::sleep(MEMBERSHIP_POLL_INTERVAL).await;
     }
@@ -116,7 +135,7 @@ pub(super) async fn try_send(
     let is_go = peer.link.incarnation() == 0;
     let OutgoingSnapshot { snapshot, format, mut chunks } =
         if is_go { source.open_for_go().await? } else { source.open().await? };
-    let (picked, url) = peer.urls.pick().ok_or("the peer has no URL")?;
+    let (picked, url) = peer.urls.pick().ok_or(SendError::NoUrl)?;
 
     let message = Message { term, body: Body::InstallSnapshot { snapshot: snapshot.clone() } };
     let envelope = Envelope { from: transport.shared.identity.me, to: peer.id, message };
@@ -138,7 +157,9 @@ pub(super) async fn try_send(
         let mut next = Some(Ok(head.freeze()));
         while let Some(chunk) = next {
             counter.fetch_add(1, Ordering::Relaxed);
-            if body_tx.send(chunk.map_err(std::io::Error::other)).await.is_err() {
+            // Pass only the text, because the HTTP client appends an error's sources to its message.
+            let chunk = chunk.map_err(|error: SnapshotReadError| std::io::Error::other(error.to_string()));
+            if body_tx.send(chunk).await.is_err() {
                 return;
             }
             next = chunks.recv().await;
@@ -151,26 +172,26 @@ pub(super) async fn try_send(
         }
     });
 
-    let fail_url = |error: String| {
+    let fail_url = |error: HttpError| {
         // Use another URL for the next attempt.
         peer.urls.mark_failed(picked);
-        format!("{url}: {error}")
+        SendError::Request { url: url.to_string(), error }
     };
-    let mut request = http::request(Method::POST, &url, SNAPSHOT, ChannelBody(body_rx).boxed_unsync())
-        .map_err(|error| fail_url(error.to_string()))?;
+    let mut request = http::request(Method::POST, &url, SNAPSHOT, ChannelBody(body_rx).boxed_unsync()).map_err(fail_url)?;
     transport.shared.add_request_headers(request.headers_mut());
     request.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(OCTET_STREAM));
 
     let exchange = async { read_response(transport.shared.client.send(request).await?).await };
     let (head, body) = tokio::select! {
-        response = exchange => response.map_err(|error| fail_url(error.to_string()))?,
+        response = exchange => response.map_err(fail_url)?,
         waited = stalled(&progress, transport.shared.client.scaled(STALL_TIMEOUT), PERSIST_TIMEOUT) => {
-            return Err(fail_url(format!("no progress for {waited:?}")));
+            peer.urls.mark_failed(picked);
+            return Err(SendError::Stalled { url: url.to_string(), waited });
         }
     };
     match head.status() {
         StatusCode::NO_CONTENT => Ok(snapshot),
-        status => Err(describe_response(status, &body)),
+        status => Err(SendError::Rejected(describe_response(status, &body))),
     }
 }
 
@@ -218,12 +239,12 @@ pub(crate) async fn receive(
         warn!(from = %envelope.from, "a snapshot has keys of the v2 API, which this member does not store; they are lost with the last Go member");
     }
 
-    let incoming =
-        receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(SnapshotRejection::Disk)?;
+    let not_stored = |error: SnapshotWriteError| SnapshotRejection::Disk(error.to_string());
+    let incoming = receiver.begin(envelope.from, envelope.message.term, snapshot.clone(), cluster).await.map_err(not_stored)?;
     let sealed = if is_quorate { body.forward_quorate(incoming).await? } else { body.forward_go(first, incoming).await? };
     let permit = match sealed.await {
         Ok(Ok(permit)) => permit,
-        Ok(Err(error)) => return Err(SnapshotRejection::Disk(error)),
+        Ok(Err(error)) => return Err(not_stored(error)),
         Err(_) => return Err(SnapshotRejection::Disk("the member is stopping".to_owned())),
     };
 
@@ -235,7 +256,7 @@ pub(crate) async fn receive(
 }
 
 /// Receives the result of storing an incoming snapshot.
-type StoreResultReceiver = oneshot::Receiver<Result<IncomingSnapshotPermit, String>>;
+type StoreResultReceiver = oneshot::Receiver<Result<IncomingSnapshotPermit, SnapshotWriteError>>;
 
 /// Reads a request body in chunks of the requested size.
 struct BodyReader {

@@ -93,12 +93,12 @@ pub(crate) async fn serve(
     let unavailable = |reason| (StatusCode::SERVICE_UNAVAILABLE, reason);
     let _permit = peer.snapshot_request.try_lock().map_err(|_| unavailable("a snapshot is already being sent".to_owned()))?;
 
-    let index = source.applied_index().await.map_err(unavailable)?;
+    let index = source.applied_index().await.map_err(|error| unavailable(error.to_string()))?;
     if index < index_min {
         return Err(unavailable(format!("its data file is at index {index}, but index {index_min} is required")));
     }
 
-    let sent = snapshot::try_send(transport, &peer, NO_TERM, source).await.map_err(unavailable)?;
+    let sent = snapshot::try_send(transport, &peer, NO_TERM, source).await.map_err(|error| unavailable(error.to_string()))?;
     info!(to = %from, index = sent.position.index, "sent a snapshot to repair a peer's data file");
     Ok(())
 }

@@ -15,7 +15,9 @@ pub(super) async fn discover(config: &Config) -> Result<Config, StartError> {
     let me = MemberSpec { name: config.name.clone(), peer_urls: config.initial_advertise_peer_urls.clone() };
     config.initial_cluster = match &config.discovery {
         None => return Ok(config),
-        Some(Discovery::Dns { domain, suffix }) => dns::members(domain, suffix, me).await.map_err(StartError::Discovery)?,
+        Some(Discovery::Dns { domain, suffix }) => {
+            dns::members(domain, suffix, me).await.map_err(|error| StartError::Discovery(error.to_string()))?
+        }
         Some(Discovery::Service(service)) => {
             config.initial_cluster_token.clone_from(&service.token);
             registry::join(service, &me).await?

@@ -3,7 +3,7 @@
 
 use super::body::{ResponseBody, text_response};
 use super::caller::Caller;
-use super::commands::{command_name, render_reply};
+use super::commands::{command_name, render_error, render_reply};
 use super::json::fields;
 use super::outcome::{Rejection, internal_error, unavailable, wait_until};
 use super::restore;
@@ -38,6 +38,15 @@ pub(super) enum BackupCommand {
     Snapshot,
     Restore,
 }
+
+/// The caller may not run the command.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "authenticate as a superuser, or as a user with all permissions on / and access to every node. With \
+     admin.{}.enabled=true in zoo.cfg, all permissions on a restricted / are enough",
+    .0.name()
+)]
+pub(super) struct MissingPermissions(BackupCommand);
 
 /// Each command with its names and HTTP method.
 const COMMANDS: [(BackupCommand, [&str; 2], Method); 2] =
@@ -122,7 +131,7 @@ impl BackupCommand {
                 clients,
                 status,
                 "application/json",
-                render_reply(if is_authorized { self.name() } else { &requested_name }, Err(reason)),
+                render_error(if is_authorized { self.name() } else { &requested_name }, reason),
             )
         })
     }
@@ -153,7 +162,7 @@ impl BackupCommand {
     }
 
     /// The rule of both ports: the command does only what the caller could do node by node. The error names the alternatives.
-    pub(super) fn check_acls(self, config: &Config, tree: &Tree, ids: &[Id]) -> Result<(), String> {
+    pub(super) fn check_acls(self, config: &Config, tree: &Tree, ids: &[Id]) -> Result<(), MissingPermissions> {
         let is_authorized = match self {
             BackupCommand::Snapshot => config.root_grants.snapshot && tree.owns_root(ids) || tree.may_read_all(ids),
             BackupCommand::Restore => config.root_grants.restore && tree.owns_root(ids) || tree.may_replace_all(ids),
@@ -161,11 +170,7 @@ impl BackupCommand {
         if is_authorized {
             return Ok(());
         }
-        Err(format!(
-            "authenticate as a superuser, or as a user with all permissions on / and access to every node. With \
-             admin.{}.enabled=true in zoo.cfg, all permissions on a restricted / are enough",
-            self.name()
-        ))
+        Err(MissingPermissions(self))
     }
 
     pub(super) fn check_enabled(self, config: &Config) -> Result<(), Rejection> {
@@ -216,7 +221,7 @@ async fn snapshot(clients: &Rc<Clients>, ids: &[Id], query: &str) -> Result<Resp
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
         response
     } else {
-        text_response(clients, StatusCode::OK, "application/json", render_reply("snapshot", Ok(Vec::new())))
+        text_response(clients, StatusCode::OK, "application/json", render_reply("snapshot", Vec::new()))
     };
     for (name, value) in headers {
         response.headers_mut().insert(name, HeaderValue::from_str(&value).map_err(internal_error)?);
@@ -243,7 +248,7 @@ async fn restore(
     // A failed restore does not count for the rate limit: the operator may fix the problem and retry at once.
     let position = run_restore(clients.core(), restoring, ids, body).await.inspect_err(|_| last_runs.restore.set(None))?;
     let reply = fields([("last_zxid", position.zxid().into())]);
-    Ok(text_response(clients, StatusCode::OK, "application/json", render_reply("restore", Ok(reply))))
+    Ok(text_response(clients, StatusCode::OK, "application/json", render_reply("restore", reply)))
 }
 
 /// The right to run the only restore.

@@ -11,6 +11,7 @@ use crate::replica_state::Mode;
 use hyper::StatusCode;
 use runtime::clock::wall;
 use std::fs::read_dir;
+use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 use zookeeper_member::{ConnectionSummary, PacketSizes};
 use zookeeper_wire::config::{HostPort, QuorumAndElectionAddress};
@@ -28,8 +29,19 @@ pub(super) struct Call<'a> {
     pub(super) login: Login,
 }
 
-/// The result of a command: its fields, or an error message.
-type CommandReply = Result<Fields, String>;
+type CommandReply = Result<Fields, CommandError>;
+
+#[derive(Debug, thiserror::Error)]
+enum CommandError {
+    #[error("failed to list {}: {error}", .dir.display())]
+    List { dir: PathBuf, error: std::io::Error },
+    #[error("server is not initialized")]
+    NotInitialized,
+    #[error("setTraceMask requires long traceMask argument")]
+    NoTraceMask,
+    #[error("setTraceMask requires long traceMask argument, got {0}")]
+    InvalidTraceMask(String),
+}
 
 /// Creates a list with its cursor at the start.
 type ListConstructor = fn() -> PathListCursor;
@@ -119,7 +131,7 @@ pub(super) fn links(base_path: &str, other_names: impl Iterator<Item = &'static 
 
 pub(super) fn run(clients: &Clients, method: HttpMethod, name: &str, call: &Call<'_>) -> (StatusCode, TextWithList) {
     // The status is 200 even if the command fails, because existing scripts expect that.
-    let reject = |status, reason: String| (status, render_reply(name, Err(reason)).into());
+    let reject = |status, reason: String| (status, render_error(name, reason).into());
     let found = COMMANDS.iter().find(|command| method == HttpMethod::Get && command.names.contains(&name));
     let Some(command) = found else { return reject(StatusCode::OK, format!("Unknown command: {name}")) };
     // A leader with `leaderServes=no` counts as serving here.
@@ -138,15 +150,24 @@ pub(super) fn run(clients: &Clients, method: HttpMethod, name: &str, call: &Call
     if ACTIONS.contains(&name) {
         call.actor.log(name, if reply.is_ok() { "ok" } else { "BadArguments" });
     }
-    (StatusCode::OK, TextWithList { text: render_reply(name, reply), list })
+    let text = match reply {
+        Ok(fields) => render_reply(name, fields),
+        Err(error) => render_error(name, error.to_string()),
+    };
+    (StatusCode::OK, TextWithList { text, list })
 }
 
 /// Renders the result of a command as JSON.
-pub(super) fn render_reply(name: &str, reply: CommandReply) -> String {
-    let (mut all, error) = match reply {
-        Ok(fields) => (fields, Json::Null),
-        Err(reason) => (Vec::new(), reason.into()),
-    };
+pub(super) fn render_reply(name: &str, fields: Fields) -> String {
+    render(name, fields, Json::Null)
+}
+
+/// Renders the failure of a command as JSON.
+pub(super) fn render_error(name: &str, reason: String) -> String {
+    render(name, Vec::new(), reason.into())
+}
+
+fn render(name: &str, mut all: Fields, error: Json) -> String {
     all.push(("command".to_owned(), name.into()));
     all.push(("error".to_owned(), error));
     let mut text = to_text(&Json::Fields(all));
@@ -239,7 +260,7 @@ fn initial_configuration(clients: &Clients, _: &Call<'_>) -> CommandReply {
 /// The zxid of the newest snapshot and its modification time, in Unix seconds.
 fn last_snapshot(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let (data, _) = data_dirs(clients.core().config());
-    let entries = read_dir(&data).map_err(|error| format!("failed to list {}: {error}", data.display()))?;
+    let entries = read_dir(&data).map_err(|error| CommandError::List { dir: data.clone(), error })?;
     let zxid = |name: &str| u64::from_str_radix(name.strip_prefix("snapshot.")?, 16).ok();
     let snapshots = entries.flatten().filter_map(|entry| Some((zxid(entry.file_name().to_str()?)?, entry)));
     let newest = snapshots.max_by_key(|(zxid, _)| *zxid);
@@ -255,7 +276,7 @@ fn leader(clients: &Clients, _: &Call<'_>) -> CommandReply {
     let core = clients.core();
     let leader = match core.status().leader {
         Some(leader) if !core.config().is_standalone() => leader,
-        _ => return Err("server is not initialized".to_owned()),
+        _ => return Err(CommandError::NotInitialized),
     };
     let servers = core.servers();
     let leader_address = servers.servers.get(&leader).and_then(|server| server.addresses.first());
@@ -343,8 +364,8 @@ fn sizes(PacketSizes { last, min: least, max: greatest }: PacketSizes) -> Json {
 
 fn set_trace_mask(clients: &Clients, call: &Call<'_>) -> CommandReply {
     let value = call.query.split('&').find_map(|pair| pair.strip_prefix("traceMask="));
-    let Some(value) = value else { return Err("setTraceMask requires long traceMask argument".to_owned()) };
-    let mask = value.parse().map_err(|_| format!("setTraceMask requires long traceMask argument, got {value}"))?;
+    let Some(value) = value else { return Err(CommandError::NoTraceMask) };
+    let mask = value.parse().map_err(|_| CommandError::InvalidTraceMask(value.to_owned()))?;
     clients.set_trace_mask(mask);
     Ok(fields([("tracemask", mask.into())]))
 }

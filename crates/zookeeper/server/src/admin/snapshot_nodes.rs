@@ -2,7 +2,7 @@
 //!
 //! More callers reach this port than the admin server, so it has [further restrictions](crate::config::SuperuserOnly).
 
-use super::backup::{self, BackupCommand};
+use super::backup::{self, BackupCommand, MissingPermissions};
 use crate::admin_log::Actor;
 use crate::clients::{Clients, random_secret};
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use futures_util::StreamExt;
 use hyper::body::Frame;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::rc::{Rc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -49,13 +50,31 @@ struct Upload {
 
 struct Aborted;
 
+/// The reason why a download or an upload did not start.
+#[derive(Debug, thiserror::Error)]
+enum BeginError {
+    #[error(
+        "not authorized: this server's client port offers the {0} command only to a superuser. Connect as one, or set \
+         admin.{0}.enabled=true in zoo.cfg and restart the server"
+    )]
+    NeedsSuperuser(&'static str),
+    #[error("not authorized: {0}")]
+    NotAuthorized(MissingPermissions),
+    #[error("the server has no quorum")]
+    NoQuorum,
+    #[error("{0}")]
+    Disabled(String),
+    #[error("another restore is in progress")]
+    Busy,
+}
+
 impl SnapshotNodes {
     pub(crate) fn install(clients: &Rc<Clients>) {
         let nodes = SnapshotNodes { clients: Rc::downgrade(clients), downloads: Rc::default(), upload: Rc::default() };
         clients.update_connections(|connections| connections.set_virtual_nodes(Rc::new(nodes)));
     }
 
-    fn begin(&self, clients: Rc<Clients>, command: BackupCommand, request: &VirtualRequest<'_>) -> Result<String, String> {
+    fn begin(&self, clients: Rc<Clients>, command: BackupCommand, request: &VirtualRequest<'_>) -> Result<String, BeginError> {
         let authorized = command.check_acls(clients.core().config(), request.tree, request.ids);
         let superuser_only = clients.core().config().superuser_only;
         let needs_superuser = if command == BackupCommand::Snapshot { superuser_only.snapshot } else { superuser_only.restore };
@@ -64,17 +83,16 @@ impl SnapshotNodes {
         let (users, address) = (users.collect::<Vec<_>>().join(","), request.client);
         let actor = Actor { address: Some(address), session: None, users: &users };
 
-        let admitted = match command.check_enabled(clients.core().config()) {
-            _ if needs_superuser && !request.ids.iter().any(Id::is_superuser) => Err(format!(
-                "not authorized: this server's client port offers the {0} command only to a superuser. Connect as one, or set \
-                 admin.{0}.enabled=true in zoo.cfg and restart the server",
-                command.name()
-            )),
-            _ if authorized.is_err() => authorized.map_err(|advice| format!("not authorized: {advice}")),
-            _ if request.is_read_only => Err("the server has no quorum".to_owned()),
-            enabled => enabled.map_err(|(_, reason)| reason),
+        let admitted = if needs_superuser && !request.ids.iter().any(Id::is_superuser) {
+            Err(BeginError::NeedsSuperuser(command.name()))
+        } else if let Err(missing) = authorized {
+            Err(BeginError::NotAuthorized(missing))
+        } else if request.is_read_only {
+            Err(BeginError::NoQuorum)
+        } else {
+            command.check_enabled(clients.core().config()).map_err(|(_, reason)| BeginError::Disabled(reason))
         };
-        admitted.inspect_err(|reason| clients.rejected_actions.record(actor, command.name(), reason))?;
+        admitted.inspect_err(|error| clients.rejected_actions.record(actor, command.name(), &error.to_string()))?;
 
         let token: String = random_secret().iter().map(|byte| format!("{byte:02x}")).collect();
         if command == BackupCommand::Snapshot {
@@ -83,7 +101,7 @@ impl SnapshotNodes {
             return Ok(token);
         }
 
-        let restoring = backup::claim_restore(clients.core()).ok_or("another restore is in progress")?;
+        let restoring = backup::claim_restore(clients.core()).ok_or(BeginError::Busy)?;
         actor.log(command.name(), "started");
         let (pieces, mut receiver) = mpsc::channel(BUFFERED_PIECES_MAX);
         let ids = request.ids.to_vec();
@@ -166,7 +184,7 @@ impl Upload {
             self.result = None;
         } else if Instant::now() > self.deadline {
             self.pieces = None;
-            self.result = Some(reply(Err("the upload is too slow".to_owned())));
+            self.result = Some(reply(Err("the upload is too slow")));
             permit.send(Err(Aborted));
             return Err(ErrorCode::BadArguments);
         }
@@ -175,6 +193,6 @@ impl Upload {
     }
 }
 
-fn reply(result: Result<String, String>) -> String {
+fn reply(result: Result<String, impl Display>) -> String {
     result.unwrap_or_else(|reason| format!("{ERROR}{reason}"))
 }

@@ -42,6 +42,14 @@ pub struct EntrypointFiles {
     pub dirs: Vec<PathBuf>,
 }
 
+/// One of the [`EntrypointFiles`] could not be written.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot write {}: {error}", .path.display())]
+pub struct EntrypointWriteError {
+    path: PathBuf,
+    error: std::io::Error,
+}
+
 impl EntrypointFiles {
     /// Returns `None` without `ZOO_DATA_DIR`, which the image always sets.
     pub(super) fn from_env(env_var: &dyn Fn(&str) -> Option<String>) -> Option<EntrypointFiles> {
@@ -67,7 +75,7 @@ impl EntrypointFiles {
     }
 
     /// Creates the missing files. If zoo.cfg is not writable, the server reads the variables directly.
-    pub fn write(&self) -> Result<(), String> {
+    pub fn write(&self) -> Result<(), EntrypointWriteError> {
         for dir in &self.dirs {
             let _ = create_data_dir(dir);
         }
@@ -77,7 +85,7 @@ impl EntrypointFiles {
         };
         match written {
             Err(error) if !is_unwritable(&error) => {
-                return Err(format!("cannot write {}: {error}", self.config_path().display()));
+                return Err(EntrypointWriteError { path: self.config_path(), error });
             }
             _ => {}
         }
@@ -85,9 +93,9 @@ impl EntrypointFiles {
     }
 
     /// Writes `myid` unless it exists.
-    pub(super) fn write_id(&self) -> Result<(), String> {
+    pub(super) fn write_id(&self) -> Result<(), EntrypointWriteError> {
         let path = self.dirs[0].join("myid");
-        write_if_missing(&path, &format!("{}\n", self.my_id)).map_err(|error| format!("cannot write {}: {error}", path.display()))
+        write_if_missing(&path, &format!("{}\n", self.my_id)).map_err(|error| EntrypointWriteError { path, error })
     }
 }
 

@@ -24,7 +24,11 @@ pub(super) fn use_krb5_conf(values: &ConfiguredValues) -> Result<(), ConfigError
     if !sections.iter().flat_map(|section| &section.modules).any(|module| module.class == MODULE) {
         return Ok(());
     }
-    Krb5Conf::find(&[values]).and_then(|found| found.map_or(Ok(()), |found| Err(found.apply()))).map_err(ConfigError::Validation)
+    match Krb5Conf::find(&[values])? {
+        // `apply` returns only if it fails.
+        Some(found) => Err(found.apply()),
+        None => Ok(()),
+    }
 }
 
 /// The Kerberos settings for client logins, and the rules that map principals to user names.
@@ -38,7 +42,7 @@ pub(super) fn client_settings(
     let realm = kerberos::default_realm().map_err(|error| module.error(error))?;
     Ok(ClientKerberosSettings {
         acceptor,
-        rules: NameRules::parse(values.text(RULES), realm).map_err(|problem| values.invalid(RULES, &problem))?,
+        rules: NameRules::parse(values.text(RULES), realm).map_err(|problem| values.invalid(RULES, &problem.to_string()))?,
         // Case-sensitive, like Java's `SaslServerCallbackHandler.isSystemPropertyTrue`: all servers must derive the same names.
         removes_host: values.text("kerberos.removeHostFromPrincipal") == "true",
         removes_realm: values.text("kerberos.removeRealmFromPrincipal") == "true",

@@ -4,17 +4,17 @@ use super::error::ConfigError;
 use super::properties::{self, Property};
 use super::sources::ConfiguredValues;
 use super::{data_directory, report_error, server_flags};
-use crate::Config;
 use crate::membership::{stored_memberships, was_used_by_java};
 use crate::server::managed::server_at;
+use crate::{Config, StartError};
 use consensus::{NodeId, Position};
 use identity::PodName;
 use reconciler::{PodNames, Start};
 use std::fs;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use storage::Disk;
+use storage::{Disk, DiskError};
 use zookeeper_wire::config::{Ensemble, Server};
 
 /// The keys that the pod sets, or their prefixes.
@@ -23,6 +23,31 @@ const RESERVED_KEYS: [&str; 7] =
 
 /// The directory in `dataDir` with all data.
 pub const DATA: &str = "version-2";
+
+/// The reason why the data directory of a stopped server could not be inspected or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum DataDirError {
+    /// A file or a directory is unreadable.
+    #[error("cannot read {}: {error}", .path.display())]
+    Read {
+        /// The file or directory.
+        path: PathBuf,
+        /// The I/O error.
+        error: std::io::Error,
+    },
+    /// An epoch file is corrupt.
+    #[error("{} contains no epoch", .0.display())]
+    NoEpoch(PathBuf),
+    /// The configuration does not list this server.
+    #[error("this server has no server.N line")]
+    NoServerLine,
+    /// The stored membership is unreadable.
+    #[error("{0}")]
+    Membership(StartError),
+    /// A file could not be written.
+    #[error("{0}")]
+    Write(DiskError),
+}
 
 /// Reads zoo.cfg, writes `myid`, and starts logging. Prints any error.
 pub fn load(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config, ExitCode> {
@@ -63,7 +88,7 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
     let line = |ordinal| (id(ordinal), format!("{}:2888:3888", names.host(ordinal)));
     let is_pod = |server: &Server| server.addresses.iter().any(|address| names.ordinal(&address.host).is_some());
     let mut lines: Vec<(u64, String)> = Vec::new();
-    if has_data(data_dir).map_err(ConfigError::DataDir)? {
+    if has_data(data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))? {
         match stored_memberships(data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?.all.first() {
             // Java does not update the stored membership. With an outdated one, this server could lead a second ensemble.
             Some(stored)
@@ -87,7 +112,7 @@ fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Config
     } else {
         // An interrupted first start may have stored a membership.
         if data_dir.join(DATA).exists() {
-            store_membership(data_dir, "").map_err(ConfigError::DataDir)?;
+            store_membership(data_dir, "").map_err(|error| ConfigError::DataDir(error.to_string()))?;
         }
     }
 
@@ -122,14 +147,14 @@ fn write_id(data_dir: &Path, id: u64) -> Result<(), ConfigError> {
     }
 }
 
-fn store_membership(data_dir: &Path, text: &str) -> Result<(), String> {
-    zookeeper_storage::write_servers(&Disk::real(data_dir), text.as_bytes()).map_err(|error| error.to_string())
+fn store_membership(data_dir: &Path, text: &str) -> Result<(), DataDirError> {
+    zookeeper_storage::write_servers(&Disk::real(data_dir), text.as_bytes()).map_err(DataDirError::Write)
 }
 
 /// Whether the server has accepted an epoch or has any transaction. A damaged file counts as data.
-pub fn has_data(data_dir: &Path) -> Result<bool, String> {
+pub fn has_data(data_dir: &Path) -> Result<bool, DataDirError> {
     let dir = data_dir.join(DATA);
-    let unreadable = |error| format!("cannot read {}: {error}", dir.display());
+    let unreadable = |error| DataDirError::Read { path: dir.clone(), error };
     let entries = match fs::read_dir(&dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
         entries => entries.map_err(unreadable)?,
@@ -137,7 +162,7 @@ pub fn has_data(data_dir: &Path) -> Result<bool, String> {
     for entry in entries {
         let name = entry.map_err(unreadable)?.file_name().to_string_lossy().into_owned();
         let is_initial = match name.as_str() {
-            "acceptedEpoch" | "currentEpoch" => epoch(data_dir, &name) == Ok(0),
+            "acceptedEpoch" | "currentEpoch" => matches!(epoch(data_dir, &name), Ok(0)),
             name => name.split('.').take(2).eq(["snapshot", "0"]) || name.starts_with("quorate.") || name.ends_with(".tmp"),
         };
         if !is_initial {
@@ -147,10 +172,10 @@ pub fn has_data(data_dir: &Path) -> Result<bool, String> {
     Ok(false)
 }
 
-fn epoch(data_dir: &Path, name: &str) -> Result<u64, String> {
+fn epoch(data_dir: &Path, name: &str) -> Result<u64, DataDirError> {
     let path = data_dir.join(DATA).join(name);
-    let text = fs::read_to_string(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    text.trim().parse().map_err(|_| format!("{} contains no epoch", path.display()))
+    let text = fs::read_to_string(&path).map_err(|error| DataDirError::Read { path: path.clone(), error })?;
+    text.trim().parse().map_err(|_| DataDirError::NoEpoch(path))
 }
 
 /// Lists the members for a server that joins. It follows their leader without a vote, because they do not list it.
@@ -162,20 +187,20 @@ pub fn configure(config: &mut Config, names: &PodNames, start: &Start) {
 }
 
 /// Makes this server the only member of a restored data directory, which would otherwise pass for Java's.
-pub fn store_initial_membership(config: &Config, data_dir: &Path) -> Result<(), String> {
+pub fn store_initial_membership(config: &Config, data_dir: &Path) -> Result<(), DataDirError> {
     store_membership(data_dir, &format!("{}\n", config.ensemble))
 }
 
 /// Durably makes the stopped server the only member. It may lack acknowledged writes, so its data counts as restored.
-pub fn recover(config: &Config) -> Result<(), String> {
-    let own = config.own_server().ok_or("this server has no server.N line")?.clone();
-    let stored = stored_memberships(&config.data_dir).map_err(|error| error.to_string())?;
+pub fn recover(config: &Config) -> Result<(), DataDirError> {
+    let own = config.own_server().ok_or(DataDirError::NoServerLine)?.clone();
+    let stored = stored_memberships(&config.data_dir).map_err(DataDirError::Membership)?;
     // The version of the next epoch's start is later than that of any membership in the log.
     let epochs = stored.all.iter().map(|ensemble| Position::from_zxid(ensemble.version.saturating_sub(1)).epoch);
     let next_epoch = epochs.fold(epoch(&config.data_dir, "acceptedEpoch")?, u64::max) + 1;
     let ensemble =
         Ensemble { servers: [(config.me(), own)].into(), version: Position::new(next_epoch, 0).zxid(), ..Ensemble::default() };
-    zookeeper_storage::mark_restored(&Disk::real(&config.data_dir)).map_err(|error| error.to_string())?;
+    zookeeper_storage::mark_restored(&Disk::real(&config.data_dir)).map_err(DataDirError::Write)?;
     store_membership(&config.data_dir, &format!("{ensemble}\n"))
 }
 

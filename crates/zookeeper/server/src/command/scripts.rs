@@ -31,26 +31,26 @@ pub fn run_initialize_script(program: &str, arguments: &[String]) -> ExitCode {
     run(program, arguments, initialize::run)
 }
 
-fn run(program: &str, arguments: &[String], script: impl FnOnce(Environment, &[String]) -> Result<ExitCode, String>) -> ExitCode {
+fn run(program: &str, arguments: &[String], script: impl FnOnce(Environment, &[String]) -> anyhow::Result<ExitCode>) -> ExitCode {
     let (config_dir, arguments) = match arguments {
         [flag, dir, rest @ ..] if flag == "--config" => (Some(dir.as_str()), rest),
         _ => (None, arguments),
     };
     let result = Environment::load(program, config_dir, arguments).and_then(|environment| script(environment, arguments));
     result.unwrap_or_else(|error| {
-        eprintln!("quorate: {error}");
+        eprintln!("quorate: {error:#}");
         ExitCode::FAILURE
     })
 }
 
-fn server(program: &str, mut environment: Environment, arguments: &[String]) -> Result<ExitCode, String> {
+fn server(program: &str, mut environment: Environment, arguments: &[String]) -> anyhow::Result<ExitCode> {
     let usage = || {
         eprintln!("Usage: {program} {USAGE}");
         Ok(ExitCode::from(2))
     };
 
     let [name, rest @ ..] = arguments else { return usage() };
-    let action: fn(&Environment) -> Result<ExitCode, String> = match name.as_str() {
+    let action: fn(&Environment) -> anyhow::Result<ExitCode> = match name.as_str() {
         "start" => daemon::start,
         "start-foreground" => |environment| Ok(execute(Ok(CommandLine::File(environment.config.clone())))),
         "stop" => daemon::stop,
@@ -100,8 +100,8 @@ fn print_version() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Formats an I/O error as `cannot VERB PATH: REASON`.
-fn cannot(verb: &str, path: &Path) -> impl FnOnce(std::io::Error) -> String + use<> {
+/// Adds the context `cannot VERB PATH` to an I/O error.
+fn cannot(verb: &str, path: &Path) -> impl FnOnce(std::io::Error) -> anyhow::Error + use<> {
     let context = format!("cannot {verb} {}", path.display());
-    move |error| format!("{context}: {error}")
+    move |error| anyhow::Error::new(error).context(context)
 }

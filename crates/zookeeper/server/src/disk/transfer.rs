@@ -6,6 +6,7 @@ use crate::error::FatalError;
 use crate::peer::quorum::{BeginSnapshot, IncomingSnapshot, OutgoingSnapshot};
 use bytes::Bytes;
 use consensus::Position;
+use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
@@ -48,7 +49,7 @@ impl SnapshotTransfers {
             let (snapshots, factory, staged) = (snapshots.clone(), factory.clone(), staged.clone());
             spawn_blocking(move || match snapshots.receive(from, position) {
                 Ok(receiver) => receive(receiver, &factory, &staged, received, &progress_tx),
-                Err(error) => drop(progress_tx.blocking_send(Err(error.to_string()))),
+                Err(error) => drop(progress_tx.blocking_send(Err(invalid_data(error)))),
             });
             IncomingSnapshot { bytes, progress }
         })
@@ -63,14 +64,14 @@ impl SnapshotTransfers {
                 if let Some(damage) = error.damage() {
                     rewrites.push(damage);
                 }
-                let _ = sender.blocking_send(Err(error.to_string()));
+                let _ = sender.blocking_send(Err(io::Error::other(error)));
             }
         });
         OutgoingSnapshot { chunks }
     }
 }
 
-fn read(snapshots: &Snapshots, position: Position, sender: &mpsc::Sender<Result<Bytes, String>>) -> Result<(), SnapshotError> {
+fn read(snapshots: &Snapshots, position: Position, sender: &mpsc::Sender<io::Result<Bytes>>) -> Result<(), SnapshotError> {
     let mut reader = snapshots.open_for_sending(position)?;
     while let Some(chunk) = reader.next_chunk()? {
         if sender.blocking_send(Ok(chunk)).is_err() {
@@ -88,12 +89,12 @@ fn receive(
     factory: &TreeFactory,
     staged: &Mutex<Option<ReceivedSnapshot>>,
     mut chunks: mpsc::Receiver<Bytes>,
-    progress_tx: &mpsc::Sender<Result<ReceiveProgress, String>>,
+    progress_tx: &mpsc::Sender<io::Result<ReceiveProgress>>,
 ) {
     while let Some(chunk) = chunks.blocking_recv() {
-        let step = receiver.write(&chunk).map_err(|error| error.to_string());
+        let step = receiver.write(&chunk).map_err(invalid_data);
         if step.as_ref().is_ok_and(|progress| progress.complete) {
-            let result = stage(receiver, factory, staged).map_err(|error| error.to_string());
+            let result = stage(receiver, factory, staged).map_err(invalid_data);
             let _ = progress_tx.blocking_send(result.and(step));
             return;
         }
@@ -124,4 +125,8 @@ fn stage(receiver: SnapshotReceiver, factory: &TreeFactory, staged: &Mutex<Optio
         let _ = earlier.sealed.discard();
     }
     Ok(())
+}
+
+fn invalid_data(error: impl std::error::Error + Send + Sync + 'static) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, error)
 }

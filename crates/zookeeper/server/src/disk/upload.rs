@@ -9,7 +9,7 @@ use storage::DiskError;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 use znodes::ConfigZnodeContent;
-use zookeeper_storage::{SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot};
+use zookeeper_storage::{SnapshotError, SnapshotWriter, Snapshots, SyncedTemporarySnapshot, UploadedSnapshot};
 
 /// Chunk size for writing the snapshot.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -29,18 +29,34 @@ pub(crate) struct UploadedTree {
     pub(crate) recorded_floor: u64,
 }
 
+/// The reason why an upload did not yield a tree.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UploadError {
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+    #[error(transparent)]
+    Open(#[from] SnapshotError),
+    /// The file is corrupt, or cannot be decoded.
+    #[error("{0}")]
+    Invalid(String),
+    #[error("invalid snapshot: the /zookeeper node is missing")]
+    NoSystemNode,
+    #[error("the snapshot contains the TTL node {0}: start every server with extendedTypesEnabled=true first")]
+    TtlNode(String),
+}
+
 impl UploadedSnapshotImporter {
     pub(crate) fn new(snapshots: Snapshots, factory: TreeFactory) -> UploadedSnapshotImporter {
         UploadedSnapshotImporter { snapshots, factory }
     }
 
     /// Spools `chunks` to a temporary file, then loads and validates it.
-    pub(crate) fn read(&self, chunks: mpsc::Receiver<Bytes>) -> JoinHandle<Result<UploadedTree, String>> {
+    pub(crate) fn read(&self, chunks: mpsc::Receiver<Bytes>) -> JoinHandle<Result<UploadedTree, UploadError>> {
         let (snapshots, factory) = (self.snapshots.clone(), self.factory.clone());
         spawn_blocking(move || {
-            let mut file = snapshots.upload().map_err(|error| error.to_string())?;
+            let mut file = snapshots.upload()?;
             let tree = read(&mut file, chunks, &factory);
-            file.discard().map_err(|error| error.to_string())?;
+            file.discard()?;
             validate(tree?)
         })
     }
@@ -63,24 +79,22 @@ impl UploadedSnapshotImporter {
     }
 }
 
-fn read(file: &mut UploadedSnapshot, mut chunks: mpsc::Receiver<Bytes>, factory: &TreeFactory) -> Result<Tree, String> {
+fn read(file: &mut UploadedSnapshot, mut chunks: mpsc::Receiver<Bytes>, factory: &TreeFactory) -> Result<Tree, UploadError> {
     while let Some(chunk) = chunks.blocking_recv() {
-        file.write(&chunk).map_err(|error| error.to_string())?;
+        file.write(&chunk)?;
     }
-    let reader = file.read().map_err(|error| error.to_string())?;
+    let reader = file.read()?;
     // The temporary file name means nothing to the operator.
-    factory.read_unmodified(reader).map_err(|error| error.to_string().replace(&file.name(), "the snapshot"))
+    factory.read_unmodified(reader).map_err(|error| UploadError::Invalid(error.to_string().replace(&file.name(), "the snapshot")))
 }
 
 /// Rejects a tree that this server could not serve or restart from.
-fn validate(tree: Tree) -> Result<UploadedTree, String> {
+fn validate(tree: Tree) -> Result<UploadedTree, UploadError> {
     if tree.stat("/zookeeper").is_none() {
-        return Err("invalid snapshot: the /zookeeper node is missing".to_owned());
+        return Err(UploadError::NoSystemNode);
     }
     if let Some(path) = tree.unrecognized_ttl() {
-        return Err(format!(
-            "the snapshot contains the TTL node {path}: start every server with extendedTypesEnabled=true first"
-        ));
+        return Err(UploadError::TtlNode(path.to_string()));
     }
     Ok(UploadedTree { latest: tree.max_zxid(), recorded_floor: tree.recorded_epoch_floor(), tree: Box::new(tree) })
 }

@@ -140,32 +140,40 @@ fn service_principal(service: &str, host: &str) -> String {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+enum UnauthorizedPeer {
+    #[error("{principal} requested a different authorization identity")]
+    Impersonation { principal: String },
+    #[error("principal {principal} is not authorized: expected NAME/HOST@REALM with a host from the server.N lines: {hosts}")]
+    UnknownHost { principal: String, hosts: String },
+    #[error(
+        "principal {principal} is not authorized: its service name or realm differs from this server's; if it is a peer, add \
+         {service} to quorate.quorum.auth.kerberos.allowedServices"
+    )]
+    UnknownService { principal: String, service: String },
+}
+
 /// Any principal in the realm can obtain a service ticket, so accept only those of a member's host (Java:
 /// `SaslQuorumServerCallbackHandler.handleAuthorizeCallback`). Java also accepts the host's other services, such as `HTTP`.
 fn authorize_peer(
     identity: &Authenticated,
     services: &BTreeSet<String>,
     hosts: &SmallSet<String>,
-) -> std::result::Result<(), String> {
+) -> std::result::Result<(), UnauthorizedPeer> {
     let Authenticated { principal, requests_other_identity: impersonates } = identity;
     if *impersonates {
-        return Err(format!("{principal} requested a different authorization identity"));
+        return Err(UnauthorizedPeer::Impersonation { principal: principal.clone() });
     }
 
     let has_member_host = |name: &Principal<'_>| name.host.is_some_and(|host| hosts.contains(&host.to_lowercase()));
     let Some(name) = Principal::parse(principal).filter(has_member_host) else {
         let hosts = hosts.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        return Err(format!(
-            "principal {principal} is not authorized: expected NAME/HOST@REALM with a host from the server.N lines: {hosts}"
-        ));
+        return Err(UnauthorizedPeer::UnknownHost { principal: principal.clone(), hosts });
     };
 
     let service = format!("{}@{}", name.service, name.realm);
     if !services.contains(&service) {
-        return Err(format!(
-            "principal {principal} is not authorized: its service name or realm differs from this server's; if it is a peer, add \
-             {service} to quorate.quorum.auth.kerberos.allowedServices"
-        ));
+        return Err(UnauthorizedPeer::UnknownService { principal: principal.clone(), service });
     }
     Ok(())
 }

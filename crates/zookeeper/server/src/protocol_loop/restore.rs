@@ -8,7 +8,7 @@ use crate::assemble;
 use crate::config::Config;
 use crate::disk::{DiskEvent, LogCommand, SnapshotAndFetchCommand};
 use crate::engine::{Replica, Tree};
-use crate::error::FatalError;
+use crate::error::{FatalError, RestoreObstacle};
 use crate::messages::{MessageFromProtocol, PreparedRestore};
 use consensus::{HardState, Input, LinkKind, LinkLoss, NodeId, Persist, Position, Ticket};
 use journal::Event;
@@ -79,13 +79,13 @@ impl ZooKeeperProtocolIo {
         }
     }
 
-    fn check_restore(&self, prepared: &PreparedRestore, membership_version: i64) -> Result<(), String> {
+    fn check_restore(&self, prepared: &PreparedRestore, membership_version: i64) -> Result<(), RestoreObstacle> {
         self.status.check_restore_allowed(self.config.me())?;
         // A reconfig may have been committed since the replica checked the snapshot's membership.
         let versions = self.config.reconfig.as_ref().map(|_| (membership_version, self.status.servers().version as i64));
         let may_install =
             restore::may_install(self.protocol.consensus(), prepared.leader_epoch, prepared.snapshot.sealed.position(), versions);
-        if may_install { Ok(()) } else { Err(PreparedRestore::outdated_reason()) }
+        if may_install { Ok(()) } else { Err(RestoreObstacle::Outdated) }
     }
 
     /// Installs the snapshot between two iterations. The followers stay connected and wait: if disconnected earlier, they would

@@ -2,6 +2,7 @@
 
 use super::ReplicaLoop;
 use crate::engine::Event;
+use crate::error::RestoreObstacle;
 use crate::messages::{AdminRequest, MessageFromReplica, PreparedRestore};
 use consensus::Role;
 use tokio::sync::oneshot;
@@ -79,7 +80,7 @@ impl ReplicaLoop {
                 membership_version: tree.configuration_version(),
             });
         } else {
-            restore.reject(PreparedRestore::outdated_reason());
+            restore.reject(RestoreObstacle::Outdated);
         }
     }
 }

@@ -10,7 +10,7 @@ use runtime::management::{ManagedServer, confirm_timeout};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::timeout;
-use znodes::{ClientWriteRequest, Query, QueryOp, Reconfig};
+use znodes::{ClientWriteRequest, ErrorCode, Query, QueryOp, Reconfig};
 use zookeeper_wire::config::{Ensemble, Server};
 
 /// Minimum timeout for a `reconfig`. It grows with `syncLimit`.
@@ -36,7 +36,25 @@ struct ManagedZooKeeper {
     changes: i32,
 }
 
+#[derive(Debug, thiserror::Error)]
+enum ChangeError {
+    #[error("this server no longer leads")]
+    NotLeader,
+    #[error("server {0} runs Java ZooKeeper, which may ignore a reconfig; replace that pod first")]
+    JavaServer(u64),
+    #[error("the server has not caught up yet")]
+    NotSynced,
+    #[error("this server has no server.N line")]
+    NoServerLine,
+    #[error("reconfig failed: {0:?}")]
+    Failed(ErrorCode),
+    #[error("the outcome of the reconfig is unknown")]
+    UnknownOutcome,
+}
+
 impl ManagedServer for ManagedZooKeeper {
+    type Error = ChangeError;
+
     async fn observe(&mut self, confirm: bool) -> Option<ServerState> {
         let core = &self.core;
         let epoch = || (core.mode() == Mode::Leader).then(|| core.status().epoch);
@@ -70,21 +88,21 @@ impl ManagedServer for ManagedZooKeeper {
         })
     }
 
-    async fn change(&mut self, change: Change, version: u64) -> Result<(), String> {
+    async fn change(&mut self, change: Change, version: u64) -> Result<(), ChangeError> {
         let (core, me) = (&self.core, self.core.config().me());
         // A follower would forward the request, and a later leader could apply it to a pod that has lost its volume since.
         if core.mode() != Mode::Leader {
-            return Err("this server no longer leads".to_owned());
+            return Err(ChangeError::NotLeader);
         }
         if let Some(id) = core.shared.peers(me).into_iter().find(|&id| core.shared.peer_infos.is_quorate(id) == Some(false)) {
-            return Err(format!("server {} runs Java ZooKeeper, which may ignore a reconfig; replace that pod first", id.0));
+            return Err(ChangeError::JavaServer(id.0));
         }
 
         let mut ensemble = Ensemble { version: 0, ..Ensemble::clone(&core.servers()) };
         match change {
-            Change::Add { id, .. } if !self.is_synced(NodeId(id)) => return Err("the server has not caught up yet".to_owned()),
+            Change::Add { id, .. } if !self.is_synced(NodeId(id)) => return Err(ChangeError::NotSynced),
             Change::Add { id, host } => {
-                let own = core.config().own_server().ok_or("this server has no server.N line")?;
+                let own = core.config().own_server().ok_or(ChangeError::NoServerLine)?;
                 ensemble.servers.insert(NodeId(id), server_at(own, &host))
             }
             Change::Remove { id } => ensemble.servers.remove(&NodeId(id)),
@@ -103,10 +121,8 @@ impl ManagedServer for ManagedZooKeeper {
         )
         .await
         {
-            Ok(Ok(RequestResult::Applied(_, response))) => {
-                response.map(drop).map_err(|code| format!("reconfig failed: {code:?}"))
-            }
-            _ => Err("the outcome of the reconfig is unknown".to_owned()),
+            Ok(Ok(RequestResult::Applied(_, response))) => response.map(drop).map_err(ChangeError::Failed),
+            _ => Err(ChangeError::UnknownOutcome),
         }
     }
 }

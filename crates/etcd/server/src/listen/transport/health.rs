@@ -24,6 +24,22 @@ pub(super) enum HealthCheck {
     NonLearner,
 }
 
+/// The reason why a check failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CheckFailure {
+    #[error("alarm activated: CORRUPT")]
+    Corrupt,
+    #[error("{}", .0.message())]
+    LocalRead(Status),
+    /// `hints` are the [`peer_rejection_hints`].
+    #[error("{}{hints}", .status.message())]
+    QuorumRead { status: Status, hints: String },
+    #[error("writes time out at this member; run `quorate status` to find the cause")]
+    WritesTimeOut,
+    #[error("not supported for learner")]
+    Learner,
+}
+
 /// Liveness checks, for `/livez`.
 pub(super) const LIVE: [HealthCheck; 1] = [HealthCheck::SerializableRead];
 /// Readiness checks, for `/readyz`.
@@ -41,22 +57,19 @@ impl HealthCheck {
         }
     }
 
-    /// Runs the check. The error is the failure reason.
-    pub(super) async fn run(self, ctx: &ClientServiceContext) -> Result<(), String> {
+    pub(super) async fn run(self, ctx: &ClientServiceContext) -> Result<(), CheckFailure> {
         match self {
             HealthCheck::DataCorruption => match alarms(ctx).await {
-                Ok(alarms) if alarms.contains(&AlarmKind::Corrupt) => Err("alarm activated: CORRUPT".to_owned()),
+                Ok(alarms) if alarms.contains(&AlarmKind::Corrupt) => Err(CheckFailure::Corrupt),
                 Ok(_) => Ok(()),
-                Err(status) => Err(status.message().to_owned()),
+                Err(status) => Err(CheckFailure::LocalRead(status)),
             },
-            HealthCheck::SerializableRead => read(ctx, true).await,
+            HealthCheck::SerializableRead => read(ctx, true).await.map_err(CheckFailure::LocalRead),
             HealthCheck::LinearizableRead => {
-                read(ctx, false).await.map_err(|reason| reason + &peer_rejection_hints(ctx))?;
+                read(ctx, false).await.map_err(|status| CheckFailure::QuorumRead { status, hints: peer_rejection_hints(ctx) })?;
                 check_writes(ctx).await
             }
-            HealthCheck::NonLearner if matches!(ctx.status.status().role, Role::Learner { .. }) => {
-                Err("not supported for learner".to_owned())
-            }
+            HealthCheck::NonLearner if matches!(ctx.status.status().role, Role::Learner { .. }) => Err(CheckFailure::Learner),
             HealthCheck::NonLearner => Ok(()),
         }
     }
@@ -90,21 +103,17 @@ pub(super) async fn check_health(ctx: &ClientServiceContext, excluded: &[&str], 
         return Health::unhealthy(reason);
     }
 
-    if let Err(reason) = read(ctx, serializable).await {
-        return Health::unhealthy(format!("RANGE ERROR:{reason}"));
+    if let Err(status) = read(ctx, serializable).await {
+        return Health::unhealthy(format!("RANGE ERROR:{}", status.message()));
     }
-    if !serializable && let Err(reason) = check_writes(ctx).await {
-        return Health::unhealthy(reason);
+    if !serializable && let Err(failure) = check_writes(ctx).await {
+        return Health::unhealthy(failure.to_string());
     }
     Health::healthy()
 }
 
-async fn check_writes(ctx: &ClientServiceContext) -> Result<(), String> {
-    if ctx.diagnosis.completes_writes().await {
-        Ok(())
-    } else {
-        Err("writes time out at this member; run `quorate status` to find the cause".to_owned())
-    }
+async fn check_writes(ctx: &ClientServiceContext) -> Result<(), CheckFailure> {
+    if ctx.diagnosis.completes_writes().await { Ok(()) } else { Err(CheckFailure::WritesTimeOut) }
 }
 
 async fn alarms(ctx: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
@@ -115,10 +124,7 @@ async fn alarms(ctx: &ClientServiceContext) -> Result<Vec<AlarmKind>, Status> {
 }
 
 /// Probes the read path with a key that is not expected to exist.
-async fn read(ctx: &ClientServiceContext, serializable: bool) -> Result<(), String> {
+async fn read(ctx: &ClientServiceContext, serializable: bool) -> Result<(), Status> {
     let request = RangeRequest { key: Bytes::from_static(b"\0"), keys_only: true, limit: 1, ..RangeRequest::default() };
-    unchecked::read_on_replica(ctx, Query::Range(request), serializable)
-        .await
-        .map(drop)
-        .map_err(|status| status.message().to_owned())
+    unchecked::read_on_replica(ctx, Query::Range(request), serializable).await.map(drop)
 }

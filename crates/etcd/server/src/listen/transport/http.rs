@@ -145,12 +145,12 @@ async fn run_checks(ctx: &ClientServiceContext, path: &str, query: &QueryParamet
         if excluded.contains(&name) {
             continue;
         }
-        let result = match ctx.status.startup().not_ready_reason() {
-            Some(reason) if kind != LIVEZ => Err(format!("{reason}{}", peer_rejection_hints(ctx))),
-            _ => check.run(ctx).await,
+        let failure = match ctx.status.startup().not_ready_reason() {
+            Some(reason) if kind != LIVEZ => Some(format!("{reason}{}", peer_rejection_hints(ctx))),
+            _ => check.run(ctx).await.err().map(|failure| failure.to_string()),
         };
-        ctx.metrics.health_check(kind, name, result.is_ok());
-        results.push(CheckOutcome { name, failure: result.err() });
+        ctx.metrics.health_check(kind, name, failure.is_none());
+        results.push(CheckOutcome { name, failure });
     }
     health_response(health::report(&results, query.has("verbose")))
 }

@@ -64,7 +64,7 @@ async fn register(client: &Client, token: &str, me: &MemberSpec) -> Result<Vec<M
         if !entries.contains(&own_entry) {
             client.put(&own_entry.0, &own_entry.1).await?;
         } else if entries.len() == size {
-            return parse_members(&entries).map_err(ServiceError::Rejected);
+            return parse_members(&entries);
         } else if logged_count != entries.len() {
             logged_count = entries.len();
             info!(cluster_size = size, found_peers = logged_count, "waiting for peers from discovery service");
@@ -88,11 +88,13 @@ async fn cluster_size(client: &Client, key: &str) -> Result<usize, ServiceError>
     )))
 }
 
-fn parse_members(entries: &[(String, String)]) -> Result<Vec<MemberSpec>, String> {
+fn parse_members(entries: &[(String, String)]) -> Result<Vec<MemberSpec>, ServiceError> {
     let list = entries.iter().map(|(_, value)| value.as_str()).collect::<Vec<_>>().join(",");
     match parse_initial_cluster(&list) {
         Ok(members) if members.len() == entries.len() => Ok(members),
-        Ok(_) => Err(format!("duplicate name among the registered members {list}; set a unique --name on each member")),
-        Err(error) => Err(format!("invalid registered members {list}: {error}")),
+        Ok(_) => Err(ServiceError::Rejected(format!(
+            "duplicate name among the registered members {list}; set a unique --name on each member"
+        ))),
+        Err(error) => Err(ServiceError::Rejected(format!("invalid registered members {list}: {error}"))),
     }
 }

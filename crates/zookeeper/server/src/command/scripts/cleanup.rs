@@ -3,6 +3,7 @@
 use super::environment::{DataDirs, Environment};
 use crate::config::BACKUP_STATE_FILE;
 use crate::disk::log::backup_need;
+use anyhow::{Context, anyhow, bail};
 use replica::{SpaceLevel, SpaceLimits};
 use std::path::Path;
 use std::process::ExitCode;
@@ -15,7 +16,7 @@ zkCleanup.sh [--config <conf-dir>] [dataLogDir [snapDir]] -n count
 \tsnapDir -- path to the snapshot directory
 \tcount -- the number of old snaps/logs you want to keep, value should be greater than or equal to 3";
 
-pub(super) fn run(environment: Environment, arguments: &[String]) -> Result<ExitCode, String> {
+pub(super) fn run(environment: Environment, arguments: &[String]) -> anyhow::Result<ExitCode> {
     if matches!(arguments, [flag] if flag == "-h" || flag == "--help") {
         println!("{USAGE}");
         return Ok(ExitCode::SUCCESS);
@@ -29,19 +30,19 @@ pub(super) fn run(environment: Environment, arguments: &[String]) -> Result<Exit
     let archived = archive::needed_from_file(&dirs.data.join(BACKUP_STATE_FILE));
     let backup = backup_need(archived, space_level(&dirs.log));
     zookeeper_storage::purge_unlocked(&Disk::real(&dirs.data), &Disk::real(&dirs.log), count, backup, print_removal)
-        .map_err(|error| error.to_string())?;
+        .map_err(anyhow::Error::msg)?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn parse(environment: &Environment, arguments: &[String]) -> Result<(DataDirs, usize), String> {
+fn parse(environment: &Environment, arguments: &[String]) -> anyhow::Result<(DataDirs, usize)> {
     let (paths, count) = match arguments {
         [paths @ .., flag, count] if flag == "-n" => (paths, count),
         // Early 3.4 releases did not require `-n`.
         [paths @ .., count] if count.parse::<usize>().is_ok() => (paths, count),
-        _ => return Err("the arguments must end with -n and the number of snapshots to keep".to_owned()),
+        _ => bail!("the arguments must end with -n and the number of snapshots to keep"),
     };
-    let count: i64 = count.parse().map_err(|_| format!("'{count}' can not be parsed to integer."))?;
-    let count = usize::try_from(count).ok().filter(|&count| count >= 3).ok_or("count should be greater than or equal to 3")?;
+    let count: i64 = count.parse().map_err(|_| anyhow!("'{count}' can not be parsed to integer."))?;
+    let count = usize::try_from(count).ok().filter(|&count| count >= 3).context("count should be greater than or equal to 3")?;
 
     let dirs = match paths {
         [] => environment.data_dirs()?,
@@ -51,11 +52,11 @@ fn parse(environment: &Environment, arguments: &[String]) -> Result<(DataDirs, u
             environment.data_dirs().ok().filter(names_dir).unwrap_or_else(|| DataDirs { data: dir.into(), log: dir.into() })
         }
         [log, data] => DataDirs { data: data.into(), log: log.into() },
-        _ => return Err(format!("expected at most two directories, got {}", paths.join(" "))),
+        _ => bail!("expected at most two directories, got {}", paths.join(" ")),
     };
 
     if let Some(dir) = [&dirs.log, &dirs.data].into_iter().find(|dir| matches!(dir.try_exists(), Ok(false))) {
-        return Err(format!("Path '{}' does not exist.", dir.display()));
+        bail!("Path '{}' does not exist.", dir.display());
     }
     Ok((dirs, count))
 }

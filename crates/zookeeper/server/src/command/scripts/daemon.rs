@@ -9,6 +9,7 @@ use super::cannot;
 use super::environment::Environment;
 use super::pid_file::{PidFile, is_alive};
 use crate::Server;
+use anyhow::bail;
 use cli::processes::current_executable;
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, setsid};
@@ -32,7 +33,7 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub(super) fn start(environment: &Environment) -> Result<ExitCode, String> {
+pub(super) fn start(environment: &Environment) -> anyhow::Result<ExitCode> {
     let (dirs, pid_file) = (environment.data_dirs()?, PidFile::locate(environment)?);
     if env_var("ZOO_DATADIR_AUTOCREATE_DISABLE").is_some()
         && let Some((name, dir)) = dirs.named().into_iter().find(|(_, dir)| !dir.join("version-2").is_dir())
@@ -54,9 +55,9 @@ pub(super) fn start(environment: &Environment) -> Result<ExitCode, String> {
 
     let output = open_output(environment, &dirs.data);
     print_progress("Starting");
-    let spawned = output
-        .and_then(|(path, file)| Ok((path, spawn(&environment.config, file).map_err(cannot("run", &current_executable()))?)));
-    let (output, (mut server, mut socket)) = spawned.inspect_err(|_| println!("FAILED TO START"))?;
+    let (output, file) = output.inspect_err(|_| println!("FAILED TO START"))?;
+    let spawned = spawn(&environment.config, file).map_err(cannot("run", &current_executable()));
+    let (mut server, mut socket) = spawned.inspect_err(|_| println!("FAILED TO START"))?;
 
     if let Err(error) = pid_file.write(server.id()) {
         let _ = server.kill().and_then(|()| server.wait());
@@ -76,13 +77,13 @@ pub(super) fn start(environment: &Environment) -> Result<ExitCode, String> {
             println!("FAILED TO START");
             pid_file.remove()?;
             let text = fs::read_to_string(&output).unwrap_or_default();
-            return Err(format!("the server exited; see {}\n{}", output.display(), text.lines().last().unwrap_or_default()));
+            bail!("the server exited; see {}\n{}", output.display(), text.lines().last().unwrap_or_default());
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-pub(super) fn stop(environment: &Environment) -> Result<ExitCode, String> {
+pub(super) fn stop(environment: &Environment) -> anyhow::Result<ExitCode> {
     let pid_file = PidFile::locate(environment)?;
     let server = pid_file.running_server()?;
     if server.is_none() {
@@ -100,17 +101,17 @@ pub(super) fn stop(environment: &Environment) -> Result<ExitCode, String> {
     let removed = if pid_file.running_server()?.is_none() { pid_file.remove() } else { Ok(()) };
     println!("STOPPED");
     if let Err(error) = removed {
-        eprintln!("quorate: {error}");
+        eprintln!("quorate: {error:#}");
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Prints a shell command that runs the server in the foreground, with the flags and the output file of [`start`].
-pub(super) fn print_command(environment: &Environment) -> Result<ExitCode, String> {
+pub(super) fn print_command(environment: &Environment) -> anyhow::Result<ExitCode> {
     let quote = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
     let dir = log_dir(environment);
     if let Err(error) = fs::create_dir_all(&dir).map_err(cannot("create", &dir)) {
-        eprintln!("quorate: {error}");
+        eprintln!("quorate: {error:#}");
     }
     let names = super::environment::SERVER_VARIABLES.iter();
     let variables: Vec<String> = names.filter_map(|name| Some(format!("{name}={} ", quote(&env_var(name)?)))).collect();
@@ -152,17 +153,15 @@ fn spawn(config: &Path, output: File) -> io::Result<(Child, UnixStream)> {
     Ok((server, ours))
 }
 
-fn terminate(pid: Pid) -> Result<(), String> {
+fn terminate(pid: Pid) -> anyhow::Result<()> {
     let (number, deadline) = (pid.as_raw_nonzero(), Instant::now() + STOP_TIMEOUT);
     match kill_process(pid, Signal::TERM) {
         Ok(()) | Err(Errno::SRCH) => {}
-        Err(error) => return Err(format!("cannot signal process {number}: {error}; run this command as the server's user")),
+        Err(error) => bail!("cannot signal process {number}: {error}; run this command as the server's user"),
     }
     while is_alive(pid) {
         if Instant::now() > deadline {
-            return Err(format!(
-                "process {number} is still running {STOP_TIMEOUT:?} after SIGTERM; force it with kill -9 {number}"
-            ));
+            bail!("process {number} is still running {STOP_TIMEOUT:?} after SIGTERM; force it with kill -9 {number}");
         }
         std::thread::sleep(POLL_INTERVAL);
     }
@@ -170,8 +169,8 @@ fn terminate(pid: Pid) -> Result<(), String> {
 }
 
 /// Creates the `.out` file. It goes into `data_dir` if `ZOO_LOG_DIR` is unset and its default is not writable.
-fn open_output(environment: &Environment, data_dir: &Path) -> Result<(PathBuf, File), String> {
-    let open = |dir: &Path| -> Result<_, String> {
+fn open_output(environment: &Environment, data_dir: &Path) -> anyhow::Result<(PathBuf, File)> {
+    let open = |dir: &Path| -> anyhow::Result<_> {
         let path = dir.join(output_name());
         let create = |()| storage::permissions::open(File::options().write(true).create(true).truncate(true), &path);
         fs::create_dir_all(dir).and_then(create).map_err(cannot("write", &path))?;
@@ -182,9 +181,9 @@ fn open_output(environment: &Environment, data_dir: &Path) -> Result<(PathBuf, F
     };
     open(&log_dir(environment)).or_else(|error| {
         if env_var("ZOO_LOG_DIR").is_some() {
-            return Err(format!("{error}; set ZOO_LOG_DIR to a writable directory"));
+            bail!("{error:#}; set ZOO_LOG_DIR to a writable directory");
         }
-        eprintln!("quorate: {error}; using {} instead, because ZOO_LOG_DIR is not set", data_dir.display());
+        eprintln!("quorate: {error:#}; using {} instead, because ZOO_LOG_DIR is not set", data_dir.display());
         open(data_dir)
     })
 }

@@ -3,6 +3,7 @@
 use super::super::container_files;
 use super::super::process::env_var;
 use super::super::properties::{self, Property};
+use anyhow::Context;
 use std::path::{Path, PathBuf};
 use zookeeper_config::zk_env::{DEBIAN_CONFIG_DIR, SOURCED, bin_dir, is_same_dir, source_files};
 
@@ -27,7 +28,7 @@ pub(super) struct DataDirs {
 
 impl Environment {
     /// `config_dir` is the value of `--config`, and `arguments` follow it.
-    pub(super) fn load(program: &str, config_dir: Option<&str>, arguments: &[String]) -> Result<Environment, String> {
+    pub(super) fn load(program: &str, config_dir: Option<&str>, arguments: &[String]) -> anyhow::Result<Environment> {
         let bin_dir = bin_dir(program);
         let explicit = config_dir.map(str::to_owned).or_else(|| env_var("ZOOCFGDIR")).map(PathBuf::from);
         let config = PathBuf::from(env_var("ZOOCFG").unwrap_or_else(|| "zoo.cfg".to_owned()));
@@ -60,7 +61,7 @@ impl Environment {
         self.bin_dir.join(if self.bin_dir.ends_with("bin") { "../logs" } else { "logs" })
     }
 
-    pub(super) fn data_dirs(&self) -> Result<DataDirs, String> {
+    pub(super) fn data_dirs(&self) -> anyhow::Result<DataDirs> {
         match container_files() {
             Some(files) if !self.config.exists() => Ok(DataDirs { data: files.dirs[0].clone(), log: files.dirs[1].clone() }),
             _ => DataDirs::read(&self.config),
@@ -70,10 +71,10 @@ impl Environment {
 
 impl DataDirs {
     /// Validates no other key, so that a server can be stopped after a mistake in its file.
-    pub(super) fn read(config: &Path) -> Result<DataDirs, String> {
-        let properties = properties::load(config).map_err(|error| error.to_string())?;
+    pub(super) fn read(config: &Path) -> anyhow::Result<DataDirs> {
+        let properties = properties::load(config)?;
         let data =
-            value(&properties, "dataDir").ok_or_else(|| format!("Unable to determine dataDir from {}", config.display()))?;
+            value(&properties, "dataDir").with_context(|| format!("Unable to determine dataDir from {}", config.display()))?;
         Ok(DataDirs { data: data.into(), log: value(&properties, "dataLogDir").unwrap_or(data).into() })
     }
 

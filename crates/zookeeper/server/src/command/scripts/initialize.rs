@@ -4,6 +4,7 @@ use super::super::container::create_data_dir;
 use super::cannot;
 use super::environment::{DataDirs, Environment};
 use super::pid_file::PidFile;
+use anyhow::{Context, bail};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::process::ExitCode;
@@ -17,7 +18,7 @@ const USAGE: &str = "usage: zkServer-initialize.sh <parameters>
      --myid=#             Set the myid to be used, if any (1-255)
      --force              DELETE existing snapshots, transaction logs and myid";
 
-pub(super) fn run(mut environment: Environment, arguments: &[String]) -> Result<ExitCode, String> {
+pub(super) fn run(mut environment: Environment, arguments: &[String]) -> anyhow::Result<ExitCode> {
     let fail = |message: &str| {
         println!("{message}");
         Ok(ExitCode::FAILURE)
@@ -27,7 +28,7 @@ pub(super) fn run(mut environment: Environment, arguments: &[String]) -> Result<
     let mut arguments = arguments.iter().map(String::as_str);
     while let Some(argument) = arguments.next() {
         let (name, inline) = argument.split_once('=').map_or((argument, None), |(name, value)| (name, Some(value)));
-        let mut value = || inline.or_else(|| arguments.next()).ok_or_else(|| format!("{name} requires a value"));
+        let mut value = || inline.or_else(|| arguments.next()).with_context(|| format!("{name} requires a value"));
         match name {
             "--configfile" => environment.config = value()?.into(),
             "--myid" => id = Some(parse_id(value()?)?),
@@ -48,9 +49,9 @@ pub(super) fn run(mut environment: Environment, arguments: &[String]) -> Result<
 
     // A Java server takes no lock.
     if force && let Some(pid) = PidFile::locate(&environment)?.running_server()? {
-        return Err(format!("the server is running as process {}: stop it first", pid.as_raw_nonzero()));
+        bail!("the server is running as process {}: stop it first", pid.as_raw_nonzero());
     }
-    let lock = |dir| zookeeper_storage::lock_if_used(&Disk::real(dir)).map_err(|error| error.to_string());
+    let lock = |dir| zookeeper_storage::lock_if_used(&Disk::real(dir)).map_err(anyhow::Error::msg);
     let _locks = (lock(&dirs.data)?, if is_same_dir(&dirs.data, &dirs.log) { None } else { lock(&dirs.log)? });
 
     if force {
@@ -60,12 +61,12 @@ pub(super) fn run(mut environment: Environment, arguments: &[String]) -> Result<
     Ok(ExitCode::SUCCESS)
 }
 
-fn parse_id(text: &str) -> Result<i64, String> {
+fn parse_id(text: &str) -> anyhow::Result<i64> {
     let id = text.parse().ok().filter(|&id| id >= 0);
-    id.ok_or_else(|| format!("invalid --myid {text:?}: expected the number N of this server's server.N line"))
+    id.with_context(|| format!("invalid --myid {text:?}: expected the number N of this server's server.N line"))
 }
 
-fn create(dirs: &DataDirs, id: Option<i64>) -> Result<(), String> {
+fn create(dirs: &DataDirs, id: Option<i64>) -> anyhow::Result<()> {
     let allow_missing = |error: io::Error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) };
     for dir in [&dirs.data, &dirs.log] {
         let (myid, version_dir) = (dir.join("myid"), dir.join("version-2"));

@@ -18,7 +18,7 @@ pub(super) struct PidFile {
 }
 
 impl PidFile {
-    pub(super) fn locate(environment: &Environment) -> Result<PidFile, String> {
+    pub(super) fn locate(environment: &Environment) -> anyhow::Result<PidFile> {
         if let Some(path) = env_var("ZOOPIDFILE") {
             return Ok(PidFile { path: path.into(), data_dir: None });
         }
@@ -27,7 +27,7 @@ impl PidFile {
     }
 
     /// Returns `None` if the file is missing or stale.
-    pub(super) fn running_server(&self) -> Result<Option<Pid>, String> {
+    pub(super) fn running_server(&self) -> anyhow::Result<Option<Pid>> {
         let bytes = match fs::read(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             read => read.map_err(cannot("read", &self.path))?,
@@ -49,14 +49,14 @@ impl PidFile {
         self.data_dir.as_ref().zip(theirs).is_some_and(|(ours, theirs)| !is_same_dir(ours, &theirs))
     }
 
-    pub(super) fn write(&self, pid: u32) -> Result<(), String> {
+    pub(super) fn write(&self, pid: u32) -> anyhow::Result<()> {
         if let Some(parent) = self.path.parent() {
             fs::create_dir_all(parent).map_err(cannot("create the directory of", &self.path))?;
         }
         fs::write(&self.path, pid.to_string()).map_err(cannot("write", &self.path))
     }
 
-    pub(super) fn remove(&self) -> Result<(), String> {
+    pub(super) fn remove(&self) -> anyhow::Result<()> {
         match fs::remove_file(&self.path) {
             // systemd also removes its PIDFile.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

@@ -4,6 +4,7 @@ use super::super::error::ConfigError;
 use super::super::properties;
 use super::super::{config, kerberos_auth, load_values};
 use super::environment::{self, Environment};
+use anyhow::bail;
 use resolver::Resolver;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -28,10 +29,10 @@ struct Endpoint {
 /// The client's `-Dzookeeper.KEY` flags by key.
 struct ClientKeys(BTreeMap<String, String>);
 
-pub(super) fn run(environment: &Environment) -> Result<ExitCode, String> {
+pub(super) fn run(environment: &Environment) -> anyhow::Result<ExitCode> {
     let path = &environment.config;
     // The caller may be unable to read the server's key stores and JAAS file.
-    let endpoint = configured_endpoint(path).or_else(|error| static_endpoint(path).map(Some).ok_or_else(|| error.to_string()))?;
+    let endpoint = configured_endpoint(path).or_else(|error| static_endpoint(path).map(Some).ok_or(error))?;
     if endpoint.as_ref().is_none_or(|endpoint| endpoint.is_secure) {
         println!("Client port not found. Looking for secureClientPort in the static config.");
     }
@@ -69,23 +70,23 @@ fn static_endpoint(path: &Path) -> Option<Endpoint> {
 }
 
 /// Returns the mode in the server's response to `srvr`.
-fn query_mode(path: &Path, endpoint: &Endpoint) -> Result<String, String> {
-    let connector = endpoint.is_secure.then(|| connector(path)).transpose().map_err(|error| error.to_string())?;
-    let runtime = Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
+fn query_mode(path: &Path, endpoint: &Endpoint) -> anyhow::Result<String> {
+    let connector = endpoint.is_secure.then(|| connector(path)).transpose()?;
+    let runtime = Builder::new_current_thread().enable_all().build()?;
     let response = match runtime.block_on(async { tokio::time::timeout(TIMEOUT, srvr(endpoint, connector)).await }) {
         Ok(Ok(response)) => String::from_utf8_lossy(&response).into_owned(),
         Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => {
-            return Err("the server refused the connection. It is probably not running.".to_owned());
+            bail!("the server refused the connection. It is probably not running.");
         }
         Ok(Err(error)) if endpoint.is_secure => {
-            return Err(format!("{error}; check -Dzookeeper.ssl.keyStore.* and -Dzookeeper.ssl.trustStore.* in CLIENT_JVMFLAGS"));
+            bail!("{error}; check -Dzookeeper.ssl.keyStore.* and -Dzookeeper.ssl.trustStore.* in CLIENT_JVMFLAGS");
         }
-        Ok(Err(error)) => return Err(error.to_string()),
-        Err(_) => return Err(format!("no response within {} ms", TIMEOUT.as_millis())),
+        Ok(Err(error)) => bail!("{error}"),
+        Err(_) => bail!("no response within {} ms", TIMEOUT.as_millis()),
     };
     match response.lines().find_map(|line| line.strip_prefix("Mode: ")) {
         Some(mode) => Ok(mode.trim().to_owned()),
-        None => Err(response.lines().next().unwrap_or("empty response").to_owned()),
+        None => bail!("{}", response.lines().next().unwrap_or("empty response")),
     }
 }
 

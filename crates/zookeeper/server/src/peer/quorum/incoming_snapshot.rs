@@ -19,7 +19,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct IncomingSnapshot {
     pub(crate) bytes: mpsc::Sender<Bytes>,
-    pub(crate) progress: mpsc::Receiver<Result<ReceiveProgress, String>>,
+    pub(crate) progress: mpsc::Receiver<io::Result<ReceiveProgress>>,
 }
 
 /// Starts receiving a leader's snapshot at the given position.
@@ -60,8 +60,8 @@ pub(crate) async fn receive(
             }
         };
 
-        let progress = progress.unwrap_or_else(|| Err("snapshot writer thread exited".to_owned()));
-        let ReceiveProgress { consumed, complete } = progress.map_err(|reason| io::Error::new(ErrorKind::InvalidData, reason))?;
+        let progress = progress.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "snapshot writer thread exited"))?;
+        let ReceiveProgress { consumed, complete } = progress?;
         buffer.extend_from_slice(&chunk[consumed..]);
         if complete {
             return read_signature(stream, buffer).await;

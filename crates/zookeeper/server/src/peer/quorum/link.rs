@@ -168,9 +168,9 @@ async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnecti
                 ended => {
                     let (to, connection, delivered) = (peer, link.id, ended.is_none());
                     quorum.inbox.put(PeerEvent::SnapshotSent { to, connection, delivered });
-                    if let Some(Err(reason)) = ended {
+                    if let Some(Err(error)) = ended {
                         // Close the link, or the peer would keep waiting for the rest of the snapshot.
-                        return Err(io::Error::other(reason));
+                        return Err(error);
                     }
                 }
             },
@@ -265,15 +265,25 @@ fn is_uplink_congested(quorum: &QuorumTransport) -> bool {
     quorum.links.borrow().values().any(|handle| handle.outgoing && handle.link.unsent_bytes() > UPLINK_BYTES_HIGH)
 }
 
+#[derive(Debug, thiserror::Error)]
+enum InvalidTransaction {
+    #[error("{0}")]
+    Malformed(zookeeper_wire::Malformed),
+    #[error("invalid membership in transaction: {0}")]
+    Membership(zookeeper_wire::config::MembershipError),
+}
+
 /// Checks that a transaction from the leader can be decoded before it is logged. Once committed, an undecodable one would stop
 /// this server permanently.
-fn validate(packet: &Packet, reconfig_enabled: bool) -> Result<(), String> {
+fn validate(packet: &Packet, reconfig_enabled: bool) -> Result<(), InvalidTransaction> {
     match packet {
         Packet::Proposal { entry } | Packet::Inform { entry } => {
-            txn::decode(&entry.data).map_err(|malformed| malformed.to_string())?;
+            txn::decode(&entry.data).map_err(InvalidTransaction::Malformed)?;
             // A server that cannot parse a membership cannot compute its quorums.
-            let parsed = if reconfig_enabled { ensemble_from_txn(&entry.data).map(drop) } else { Ok(()) };
-            parsed.map_err(|reason| format!("invalid membership in transaction: {reason}"))
+            if reconfig_enabled {
+                ensemble_from_txn(&entry.data).map_err(InvalidTransaction::Membership)?;
+            }
+            Ok(())
         }
         _ => Ok(()),
     }

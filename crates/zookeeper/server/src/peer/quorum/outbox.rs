@@ -18,7 +18,7 @@ const SLICES_MAX: usize = 32;
 /// The chunks of a snapshot being sent. It is complete if the channel closes without an error.
 #[derive(Debug)]
 pub(crate) struct OutgoingSnapshot {
-    pub(crate) chunks: mpsc::Receiver<Result<Bytes, String>>,
+    pub(crate) chunks: mpsc::Receiver<io::Result<Bytes>>,
 }
 
 /// The queue of one link.

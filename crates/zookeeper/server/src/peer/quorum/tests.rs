@@ -273,7 +273,7 @@ fn unreadable_snapshot_closes_the_link() {
         let (chunk_tx, chunks) = mpsc::channel(1);
         two.quorum.send_snapshot(NodeId(1), &Packet::Snapshot { position: Position::new(1, 5) }, OutgoingSnapshot { chunks });
         two.quorum.flush();
-        chunk_tx.send(Err("corrupt snapshot".to_owned())).await.expect("send error");
+        chunk_tx.send(Err(std::io::Error::other("corrupt snapshot"))).await.expect("send error");
         assert!(matches!(two.event().await, PeerEvent::SnapshotSent { delivered: false, .. }));
         assert!(matches!(two.event().await, PeerEvent::Disconnected { loss: LinkLoss::Lost, .. }));
         assert!(matches!(one.event().await, PeerEvent::Disconnected { loss: LinkLoss::Lost, .. }));
