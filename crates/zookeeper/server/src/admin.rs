@@ -187,7 +187,7 @@ async fn route(
 async fn journal(clients: &Rc<Clients>) -> Response<ResponseBody> {
     match runtime::journal_queue::read(&clients.core().config().data_dir, journal_tail).await {
         Ok(lines) => text_response(clients, StatusCode::OK, "text/plain; charset=utf-8", lines),
-        Err(reason) => text_response(clients, StatusCode::SERVICE_UNAVAILABLE, "text/plain; charset=utf-8", reason),
+        Err(error) => text_response(clients, StatusCode::SERVICE_UNAVAILABLE, "text/plain; charset=utf-8", format!("{error}\n")),
     }
 }
 

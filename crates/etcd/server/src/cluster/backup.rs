@@ -5,7 +5,7 @@ use crate::disk::SnapshotTransfers;
 use crate::peer::TransportState;
 use crate::shared::handle::{Operation, ReplicaHandle, RequestOutcome};
 use crate::shared::status::SharedStatus;
-use archive::{BaseSnapshot, LogLookup, Product, Result, Source, StateHash};
+use archive::{BaseSnapshot, LogLookup, Product, ProductError, Source, StateHash};
 use consensus::{Entry, NodeId, Position};
 use etcd_member::StartupState;
 use etcd_storage::SnapshotStream;
@@ -32,7 +32,7 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A snapshot with the time of its last read, or why it was closed.
-type OpenSnapshot = Mutex<std::result::Result<(SnapshotStream, Instant), &'static str>>;
+type OpenSnapshot = Mutex<Result<(SnapshotStream, Instant), &'static str>>;
 
 pub(crate) struct BackupSource {
     /// Known only under `quorate pod`.
@@ -82,18 +82,18 @@ impl Site {
 }
 
 impl BackupSource {
-    fn entry(&self, index: u64) -> Result<Option<Entry>> {
-        Ok(self.log.read(index, index, 0).map_err(|error| error.to_string())?.pop())
+    fn entry(&self, index: u64) -> Result<Option<Entry>, ProductError> {
+        Ok(self.log.read(index, index, 0)?.pop())
     }
 
     /// Looks up a position at whose index the WAL has no entry.
-    fn find_outside_log(&self, position: Position) -> Result<LogLookup> {
+    fn find_outside_log(&self, position: Position) -> Result<LogLookup, ProductError> {
         let order = position.index.cmp(&self.log.base_index());
         let base = *self.log_base.lock().unwrap_or_else(PoisonError::into_inner);
         match order {
             Ordering::Less => Ok(LogLookup::Compacted),
             Ordering::Equal if position == base => Ok(LogLookup::Start),
-            Ordering::Equal if position.index != base.index => Err("the WAL was compacted during a lookup".to_owned()),
+            Ordering::Equal if position.index != base.index => Err("the WAL was compacted during a lookup".into()),
             Ordering::Equal | Ordering::Greater => Ok(LogLookup::Absent),
         }
     }
@@ -150,7 +150,7 @@ impl Source for BackupSource {
         self.started_with_data
     }
 
-    fn find(&self, position: Position) -> Result<LogLookup> {
+    fn find(&self, position: Position) -> Result<LogLookup, ProductError> {
         let Some(mut entry) = self.entry(position.index)? else {
             return self.find_outside_log(position);
         };
@@ -164,22 +164,22 @@ impl Source for BackupSource {
         Ok(LogLookup::Found(entry))
     }
 
-    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>> {
-        self.log.read(after.index + 1, last.index, bytes).map_err(|error| error.to_string())
+    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>, ProductError> {
+        self.log.read(after.index + 1, last.index, bytes).map_err(ProductError::from)
     }
 
-    fn snapshot(&self) -> Result<BaseSnapshot> {
+    fn snapshot(&self) -> Result<BaseSnapshot, ProductError> {
         self.runtime.block_on(self.replica.flush());
-        let stream = self.snapshots.file().stream().map_err(|error| error.to_string())?;
+        let stream = self.snapshots.file().stream()?;
         let (position, point) = (stream.head().applied, stream.head().revision.cast_unsigned());
         let open = Arc::new(Mutex::new(Ok((stream, Instant::now()))));
         self.runtime.spawn(close_if_harmful(Arc::downgrade(&open), self.status.integrity().clone()));
         let chunks = std::iter::from_fn(move || match &mut *open.lock().unwrap_or_else(PoisonError::into_inner) {
             Ok((stream, read_at)) => {
                 *read_at = Instant::now();
-                stream.next_chunk(CHUNK_BYTES).map_err(|error| error.to_string()).transpose()
+                stream.next_chunk(CHUNK_BYTES).map_err(ProductError::from).transpose()
             }
-            Err(reason) => Some(Err(format!("the snapshot was ended, because {reason}"))),
+            Err(reason) => Some(Err(format!("the snapshot was ended, because {reason}").into())),
         });
         Ok(BaseSnapshot { position, point, chunks: Box::new(chunks) })
     }

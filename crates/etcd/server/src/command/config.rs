@@ -58,7 +58,7 @@ pub(super) fn config(values: &FlagValues, warnings: &mut Vec<String>) -> Result<
     };
     let wal_dir = match values.text("wal-dir") {
         "" => None,
-        dir => resolve_wal_dir(&data_dir, Path::new(dir)).map_err(ConfigError::Invalid)?,
+        dir => resolve_wal_dir(&data_dir, Path::new(dir)).map_err(|error| ConfigError::Invalid(error.to_string()))?,
     };
 
     let is_first_start = matches!(contents(&data_dir), DirContents::Empty | DirContents::Unrelated(_));
@@ -197,7 +197,7 @@ fn backup(values: &FlagValues) -> Result<Option<BackupSettings>, ConfigError> {
         ("--backup-interval", values.text("backup-interval")),
         ("--backup-retention", values.text("backup-retention")),
     ];
-    BackupSettings::parse(settings).or_else(invalid)
+    BackupSettings::parse(settings).map_err(|error| ConfigError::Invalid(error.to_string()))
 }
 
 fn scrub(values: &FlagValues) -> Result<ScrubSettings, ConfigError> {

@@ -203,7 +203,7 @@ impl RunningMemberParts {
         if let Err(FatalError::Damaged(damage)) = &stopped
             && let Err(reason) = status.integrity().prepare_restart(&root, damage)
         {
-            return (Err(FatalError::Unrepaired(reason)), threads);
+            return (Err(FatalError::Unrepaired(reason.to_string())), threads);
         }
         (stopped, threads)
     }

@@ -43,6 +43,6 @@ pub(super) fn response<B>(clients: &Rc<Clients>, request: &Request<B>, caller: &
         Ok(Ok(json)) => text_response(clients, StatusCode::OK, "application/json", json),
         Ok(Err(ErrorCode::NoAuth)) => reject(StatusCode::FORBIDDEN, usage::NOT_AUTHORIZED),
         Ok(Err(_)) => reject(StatusCode::BAD_REQUEST, "invalid prefix: expected a path, such as /app"),
-        Err(reason) => reject(StatusCode::BAD_REQUEST, &reason),
+        Err(reason) => reject(StatusCode::BAD_REQUEST, &reason.to_string()),
     }
 }

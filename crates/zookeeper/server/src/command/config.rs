@@ -102,7 +102,7 @@ pub(super) fn config(values: &mut ConfiguredValues, warnings: &mut Vec<String>) 
         bytes_per_second: NonZeroU64::new(scrub_rate).expect("the key's range was checked"),
     };
     let backup = ["quorate.backup.url", "quorate.backup.interval", "quorate.backup.retention"].map(|key| (key, values.text(key)));
-    config.backup = BackupSettings::parse(backup).map_err(ConfigError::Validation)?;
+    config.backup = BackupSettings::parse(backup).map_err(|error| ConfigError::Validation(error.to_string()))?;
 
     config.failure_detector = values.is_true("quorate.failureDetector");
     config.leader_priority = LeaderPriority::new(values.number("quorate.leaderPriority")).expect("the key's range was checked");
@@ -143,7 +143,7 @@ fn recover_membership(values: &ConfiguredValues, config: &mut Config, warnings: 
     let stored = stored_memberships(&config.data_dir).map_err(|error| ConfigError::DataDir(error.to_string()))?;
     let chosen =
         zookeeper_member::stored_membership::choose(&config.ensemble, std::mem::take(&mut reconfig.pending), &stored, warnings)
-            .map_err(ConfigError::DataDir)?;
+            .map_err(|error| ConfigError::DataDir(error.to_string()))?;
     (config.ensemble, reconfig.pending) = (chosen.active, chosen.pending);
 
     let local = config.own_server().unwrap_or(&configured).for_listening(&configured, is_tls_only);

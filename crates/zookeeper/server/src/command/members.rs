@@ -149,6 +149,6 @@ fn collect(properties: &[Property], error_at: impl Fn(usize, String) -> ConfigEr
             parts.map(|part| if part.starts_with(':') { format!("localhost{part}") } else { part.to_owned() }).collect();
         ensemble.add_line(&name, &parts.join(";")).map_err(|reason| error_at(*line, format!("{key}: {reason}")))?;
     }
-    ensemble.check().map_err(ConfigError::Validation)?;
+    ensemble.check().map_err(|error| ConfigError::Validation(error.to_string()))?;
     Ok(ensemble)
 }

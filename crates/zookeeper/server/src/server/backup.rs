@@ -6,7 +6,7 @@ use crate::engine::{Event, Tree};
 use crate::error::StartError;
 use crate::replica_state::ReplicaThreadState;
 use crate::status::SharedStatus;
-use archive::{Backup, BackupGuard, BaseSnapshot, LogLookup, MemberDirs, Product, Result, Source, StateHash};
+use archive::{Backup, BackupGuard, BaseSnapshot, LogLookup, MemberDirs, Product, ProductError, Source, StateHash};
 use consensus::{Entry, Position, StateMachine};
 use identity::{Claim, History, Lineage};
 use runtime::own_pod;
@@ -80,7 +80,7 @@ pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogRead
 
 /// Keeps a server without transactions from starting an empty history, if its archive has one of its ensemble. The server then waits
 /// for a leader that has data, as after the corruption of its own.
-pub(super) async fn guard_empty_start(config: &Config, recovered: &mut Recovered) -> std::result::Result<(), StartError> {
+pub(super) async fn guard_empty_start(config: &Config, recovered: &mut Recovered) -> Result<(), StartError> {
     let is_empty = recovered.last == Position::ZERO && recovered.repair_bound.is_none();
     if !is_empty {
         return Ok(());
@@ -109,8 +109,8 @@ impl BackupSource {
         result.blocking_recv().ok()
     }
 
-    fn entries(&self, first: Position, last: Position, bytes: usize) -> Result<Vec<Entry>> {
-        self.log.read(first.zxid(), last.zxid(), bytes).map_err(|error| error.to_string())
+    fn entries(&self, first: Position, last: Position, bytes: usize) -> Result<Vec<Entry>, ProductError> {
+        self.log.read(first.zxid(), last.zxid(), bytes).map_err(ProductError::from)
     }
 }
 
@@ -163,7 +163,7 @@ impl Source for BackupSource {
         self.started_with_data
     }
 
-    fn find(&self, position: Position) -> Result<LogLookup> {
+    fn find(&self, position: Position) -> Result<LogLookup, ProductError> {
         // No transaction has the zxid that starts an epoch, so only a later one shows that the log has passed it.
         let last = if position.index == 0 { Position::from_zxid(u64::MAX) } else { position };
         let mut entries = self.entries(position, last, 0)?;
@@ -176,7 +176,7 @@ impl Source for BackupSource {
         })
     }
 
-    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>> {
+    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>, ProductError> {
         let mut entries = self.entries(after, last, bytes)?;
         let is_in_log = after.index == 0 || entries.first().is_some_and(|entry| entry.position == after);
         // A snapshot may have replaced the log meanwhile.
@@ -186,7 +186,7 @@ impl Source for BackupSource {
         Ok(entries)
     }
 
-    fn snapshot(&self) -> Result<BaseSnapshot> {
+    fn snapshot(&self) -> Result<BaseSnapshot, ProductError> {
         let snapshot = self.with_tree(|tree| (tree.applied(), tree.detached_snapshot(CHUNK_BYTES)));
         let (position, chunks) = snapshot.ok_or("the server is not serving")?;
         Ok(BaseSnapshot { position, point: position.zxid(), chunks: Box::new(chunks.map(Ok)) })

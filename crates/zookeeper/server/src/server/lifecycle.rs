@@ -299,7 +299,7 @@ async fn start_and_serve(
     if let Err(FatalError::Damaged(damage)) = &stopped
         && let Err(reason) = core.shared.integrity().prepare_restart(&data_disk, damage)
     {
-        return Ok((Err(FatalError::Unrepaired(reason)), threads));
+        return Ok((Err(FatalError::Unrepaired(reason.to_string())), threads));
     }
     Ok((stopped, threads))
 }

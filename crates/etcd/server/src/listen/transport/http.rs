@@ -103,7 +103,7 @@ pub(super) async fn response(request: &Request<()>, ctx: &ClientServiceContext, 
         "/quorate/facts" => text(StatusCode::OK, JSON, json::to_string(&*ctx.diagnosis.cluster_facts().await)),
         "/quorate/journal" => match runtime::journal_queue::read(&ctx.config.data_dir.join(MEMBER), Journal::tail).await {
             Ok(lines) => text(StatusCode::OK, TEXT, lines),
-            Err(reason) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, reason),
+            Err(error) => text(StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{error}\n")),
         },
         "/health" => {
             let health = check_health(ctx, &query.all("exclude"), query.first("serializable") == Some("true")).await;

@@ -53,7 +53,7 @@ pub(super) async fn response(
         (Err(error), _) => {
             reject(StatusCode::FORBIDDEN, &format!("{}; authenticate as a user with the root role", error.message()))
         }
-        (Ok(()), Err(reason)) => reject(StatusCode::BAD_REQUEST, &reason),
+        (Ok(()), Err(reason)) => reject(StatusCode::BAD_REQUEST, &reason.to_string()),
         (Ok(()), Ok(query)) => text(StatusCode::OK, JSON, ctx.usage.respond(query)),
     }
 }

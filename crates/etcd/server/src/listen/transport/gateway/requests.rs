@@ -86,7 +86,8 @@ impl JsonRequestReader {
     /// Consumes `length` bytes, and converts the first value in them.
     async fn convert(mut self, length: usize) -> Result<(CountedMessage, JsonRequestReader), Status> {
         offload_if(length > OFFLOAD_BYTES, move || {
-            let message = from_json(self.kind, &self.buffer.unread()[..length]).map_err(Status::invalid_argument)?;
+            let message = from_json(self.kind, &self.buffer.unread()[..length])
+                .map_err(|error| Status::invalid_argument(error.to_string()))?;
             let reservation = self.buffer.consume(length);
             // Stored values are slices of the message, so it must have no spare capacity.
             Ok(((Bytes::copy_from_slice(&message), reservation), self))
