@@ -18,6 +18,7 @@ mod space;
 mod zookeeper;
 
 use crate::shell::{format_command, read, root};
+use anyhow::{Context, Result, anyhow, bail};
 use floor::Floor;
 use page::Page;
 use saved::SavedRuns;
@@ -123,7 +124,7 @@ impl Round {
 }
 
 /// Runs the named benchmark, or all of them, and writes `docs/bench-*.md` and the charts.
-pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
+pub(crate) fn bench(arguments: &[String]) -> Result<()> {
     if arguments.first().is_some_and(|name| name == "backup") {
         return backup::measure(&arguments[1..]);
     }
@@ -133,7 +134,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
 
     let (selected, binary) = match arguments {
         [selected @ .., flag, file] if flag == "--binary" => {
-            (selected, Some(fs::canonicalize(file).map_err(|error| format!("cannot use --binary {file}: {error}"))?))
+            (selected, Some(fs::canonicalize(file).with_context(|| format!("cannot use --binary {file}"))?))
         }
         selected => (selected, None),
     };
@@ -144,7 +145,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
         [name] if ["cores", "disk", "space"].contains(&name.as_str()) => Vec::new(),
         _ => {
             let expected = "[etcd | zookeeper | cores | disk | space | backup] [--binary FILE], or node [ROUNDS]";
-            return Err(format!("unknown benchmark {:?}; expected {expected}", selected.join(" ")));
+            bail!("unknown benchmark {:?}; expected {expected}", selected.join(" "));
         }
     };
 
@@ -161,7 +162,7 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
         return write(root().join("docs/bench-disk.md"), &(disk::measure(&program)? + build_footer(&program)?));
     }
 
-    let binary = fs::read(&program).map_err(|error| format!("cannot read {}: {error}", program.display()))?;
+    let binary = fs::read(&program).with_context(|| format!("cannot read {}", program.display()))?;
     let open = |page| SavedRuns::open(&root().join("target/bench-runs"), page, &binary);
     let (mut all_saved, mut errors) = (Vec::new(), Vec::new());
     for (page, baseline) in pages.into_iter().zip(&baselines) {
@@ -175,17 +176,17 @@ pub(crate) fn bench(arguments: &[String]) -> Result<(), String> {
     }
     if selected == ["cores"] {
         let saved = open("cores")?;
-        errors.extend(cores::measure(&program, &saved).err());
+        errors.extend(cores::measure(&program, &saved).err().map(|error| format!("{error:#}")));
         all_saved.push(saved);
     }
     if !errors.is_empty() {
-        return Err(format!("the pages are incomplete; repeat the command to measure the missing runs:\n{}", errors.join("\n")));
+        bail!("the pages are incomplete; repeat the command to measure the missing runs:\n{}", errors.join("\n"));
     }
     all_saved.into_iter().try_for_each(SavedRuns::clear)
 }
 
 /// Returns the page footer that describes how `program` was built.
-fn build_footer(program: &Path) -> Result<&'static str, String> {
+fn build_footer(program: &Path) -> Result<&'static str> {
     let version = read(Command::new(program).args(["--version", "--verbose"]))?;
     Ok(if version.contains("not a release") { SOURCE_BUILD_FOOTER } else { RELEASE_FOOTER })
 }
@@ -197,14 +198,14 @@ fn compare(
     baseline: &Baseline,
     saved: &SavedRuns,
     errors: &mut Vec<String>,
-) -> Result<(Vec<Comparison>, Floor), String> {
+) -> Result<(Vec<Comparison>, Floor)> {
     let mut compared: Vec<Comparison> =
         page.workloads.iter().map(|workload| Comparison { workload, rounds: Vec::new(), default_threads: Vec::new() }).collect();
     let mut floors = Vec::new();
     for round in 1..=ROUNDS {
         floors.push(saved.get_or_measure(("floor", round), || {
             let medians: std::io::Result<_> = [floor::fsync_ms(), floor::round_trip_ms()].into_iter().collect();
-            medians.map_err(|error| format!("cannot measure the latency floor: {error}"))
+            medians.context("cannot measure the latency floor")
         })?);
         for Comparison { workload, rounds, default_threads } in &mut compared {
             eprintln!("xtask: round {round} of {ROUNDS}: {}: {}, then Quorate", workload.title, baseline.name);
@@ -218,27 +219,28 @@ fn compare(
                     rounds.push(Round { theirs: theirs.clone(), ours: with_four });
                     default_threads.push(Round { theirs, ours: with_default });
                 }
-                Err(error) => errors.push(error),
+                Err(error) => errors.push(format!("{error:#}")),
             }
         }
     }
     Ok((compared, Floor { fsync: median(&floors, |floor| floor[0]), round_trip: median(&floors, |floor| floor[1]) }))
 }
 
-fn measure(program: &Path, page: &Page, arguments: &str, metrics: &[Metric], server_args: &[&str]) -> Result<Vec<f64>, String> {
+fn measure(program: &Path, page: &Page, arguments: &str, metrics: &[Metric], server_args: &[&str]) -> Result<Vec<f64>> {
     let mut command = Command::new(program);
     command.args(["bench", page.name]).args(arguments.split(' ')).args(server_args).arg("--json").args(page.extra_args);
     let output = read_with_timeout(command.current_dir(root()));
-    let output = output.map_err(|error| format!("`{}` failed: {error}", format_command(&command)))?;
+    let output = output.with_context(|| format!("`{}` failed", format_command(&command)))?;
     let object: Value =
-        serde_json::from_str(&output).map_err(|error| format!("the benchmark output is not valid JSON ({error}): {output}"))?;
+        serde_json::from_str(&output).map_err(|error| anyhow!("the benchmark output is not valid JSON ({error}): {output}"))?;
     if let failed @ 1.. = count_failures(&object) {
         eprintln!("xtask: warning: the results of `{}` exclude {failed} failed requests or events", format_command(&command));
     }
     metrics
         .iter()
         .map(|metric| {
-            metric_value(&object, metric.pointer).ok_or_else(|| format!("the benchmark output lacks the metric {}", metric.label))
+            metric_value(&object, metric.pointer)
+                .with_context(|| format!("the benchmark output lacks the metric {}", metric.label))
         })
         .collect()
 }
@@ -284,8 +286,8 @@ fn metric_value(object: &Value, pointer: &str) -> Option<f64> {
     bytes.reduce(f64::max).map(|bytes| bytes / 1e6)
 }
 
-fn write(path: PathBuf, text: &str) -> Result<(), String> {
-    fs::write(&path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+fn write(path: PathBuf, text: &str) -> Result<()> {
+    fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
     println!("xtask: wrote {}", path.display());
     Ok(())
 }

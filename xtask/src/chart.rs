@@ -6,6 +6,7 @@ use crate::peers::python::Library;
 use crate::peers::{self, conda, containerd};
 use crate::release::Release;
 use crate::shell::{exists, is_root, read, root, run};
+use anyhow::{Result, bail};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -30,7 +31,7 @@ const FETCHERS: [peers::Fetcher; 7] = [
 const UPGRADE_RELEASED: &str = "upgrade-released";
 
 /// The arguments are those of `tests/chart/run.py`. `binary` provides the binary for the image.
-pub(crate) fn prove(arguments: &[&str], binary: impl FnOnce() -> Result<PathBuf, String>) -> Result<(), String> {
+pub(crate) fn prove(arguments: &[&str], binary: impl FnOnce() -> Result<PathBuf>) -> Result<()> {
     // Reject a wrong argument before the release build.
     let selected = read(scenarios(arguments).arg("--list"))?;
     print!("{selected}");
@@ -39,10 +40,10 @@ pub(crate) fn prove(arguments: &[&str], binary: impl FnOnce() -> Result<PathBuf,
     }
 
     if !is_root() {
-        return Err("the chart's scenarios create network namespaces, which requires root".to_owned());
+        bail!("the chart's scenarios create network namespaces, which requires root");
     }
     if let Some((program, package)) = HOST_PROGRAMS.iter().find(|(program, _)| !exists(program)) {
-        return Err(format!("the chart's scenarios need {program}, which is not on PATH; install the package {package}"));
+        bail!("the chart's scenarios need {program}, which is not on PATH; install the package {package}");
     }
     FETCHERS.iter().try_for_each(|fetch| fetch())?;
 

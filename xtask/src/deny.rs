@@ -1,6 +1,7 @@
 //! Checks the dependencies against `deny.toml` with cargo-deny.
 
 use crate::shell::{cargo, exists, is_ci, root, run, run_quiet};
+use anyhow::{Result, bail};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -12,10 +13,10 @@ const FETCH_TIMEOUT: &str = "60s";
 
 /// Checks licenses, sources and duplicates. Advisories are optional: they need network access, and their result can change
 /// without a commit.
-pub(crate) fn check(with_advisories: bool) -> Result<(), String> {
+pub(crate) fn check(with_advisories: bool) -> Result<()> {
     let program = match find_or_install() {
         Err(error) if !is_ci() => {
-            eprintln!("xtask: skipped the dependency check: {error}");
+            eprintln!("xtask: skipped the dependency check: {error:#}");
             return Ok(());
         }
         result => result?,
@@ -30,13 +31,13 @@ pub(crate) fn check(with_advisories: bool) -> Result<(), String> {
     match run_quiet(Command::new("timeout").arg(FETCH_TIMEOUT).arg(&program).args(["fetch", "db"]).current_dir(root())) {
         Ok(()) => check(&["advisories"]),
         Err(error) => {
-            eprintln!("xtask: skipped advisories, because their database is unreachable: {error}");
+            eprintln!("xtask: skipped advisories, because their database is unreachable: {error:#}");
             Ok(())
         }
     }
 }
 
-fn find_or_install() -> Result<PathBuf, String> {
+fn find_or_install() -> Result<PathBuf> {
     if exists(PROGRAM) {
         return Ok(PROGRAM.into());
     }
@@ -46,7 +47,7 @@ fn find_or_install() -> Result<PathBuf, String> {
         return Ok(program);
     }
     if !exists("micromamba") {
-        return Err(format!("{PROGRAM} is missing: run `cargo install --locked {PROGRAM}`, or install micromamba"));
+        bail!("{PROGRAM} is missing: run `cargo install --locked {PROGRAM}`, or install micromamba");
     }
     let install = || {
         // micromamba rejects the directory of an interrupted installation.

@@ -27,6 +27,7 @@ mod training;
 use crate::release::{Architecture, Release};
 use crate::shell::{built, exists, is_root, root, run, run_quiet};
 use crate::{image, peers};
+use anyhow::{Context, Result, anyhow, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -37,7 +38,7 @@ pub(crate) const BINARY_ENV: &str = "QUORATE_TEST_BINARY";
 const USAGE: &str = "usage: cargo xtask dist [--native] [--profdata FILE], or dist --check, or dist --quick [--binary FILE]";
 
 /// Builds a release. `--check` tests its files for the host's architecture; `--quick` tests only a package.
-pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
+pub(crate) fn dist(arguments: &[String]) -> Result<()> {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments[..] {
         [] => build_release(true, None),
@@ -47,26 +48,26 @@ pub(crate) fn dist(arguments: &[String]) -> Result<(), String> {
         ["--check"] => check_release(&Release::from_head()?),
         ["--quick"] => build_and_check_package(None),
         ["--quick", "--binary", file] => build_and_check_package(Some(file)),
-        _ => Err(USAGE.to_owned()),
+        _ => Err(anyhow!(USAGE)),
     }
 }
 
 /// Packages the existing test binary and tests replacing etcd and ZooKeeper with it. The caller must have fetched the
 /// peers and built the tests.
-pub(crate) fn check_package() -> Result<(), String> {
+pub(crate) fn check_package() -> Result<()> {
     install_test::check_test_package(&Release::from_head()?, &built("quorate")?)
 }
 
 /// Returns the binary that [`BINARY_ENV`] selects, or else the release binary of HEAD.
-pub(crate) fn binary() -> Result<PathBuf, String> {
+pub(crate) fn binary() -> Result<PathBuf> {
     match std::env::var_os(BINARY_ENV) {
-        Some(path) => fs::canonicalize(&path).map_err(|error| format!("invalid {BINARY_ENV} {path:?}: {error}")),
+        Some(path) => fs::canonicalize(&path).with_context(|| format!("invalid {BINARY_ENV} {path:?}")),
         None => binary_for(Architecture::host()?),
     }
 }
 
 /// Returns the release binary of HEAD, and builds it if necessary.
-pub(crate) fn binary_for(architecture: Architecture) -> Result<PathBuf, String> {
+pub(crate) fn binary_for(architecture: Architecture) -> Result<PathBuf> {
     if !crate::shell::read(Command::new("git").args(["status", "--porcelain"]).current_dir(root()))?.is_empty() {
         eprintln!("xtask: the release build of HEAD lacks the uncommitted changes; commit them, or pass --binary FILE");
     }
@@ -74,20 +75,20 @@ pub(crate) fn binary_for(architecture: Architecture) -> Result<PathBuf, String> 
 }
 
 /// Fails unless the files in `target/dist` are those that `dist` wrote.
-pub(crate) fn verify_checksums() -> Result<(), String> {
+pub(crate) fn verify_checksums() -> Result<()> {
     if !dist_dir().join("SHA256SUMS").is_file() {
-        return Err(format!("{} holds no release: run `cargo xtask dist` first", dist_dir().display()));
+        bail!("{} holds no release: run `cargo xtask dist` first", dist_dir().display());
     }
     run(Command::new("sha256sum").args(["--check", "--strict", "--quiet", "SHA256SUMS"]).current_dir(dist_dir()))
 }
 
 /// Tests a package of `file`, or else of the test binary.
-fn build_and_check_package(file: Option<&str>) -> Result<(), String> {
+fn build_and_check_package(file: Option<&str>) -> Result<()> {
     if !is_root() {
-        return Err("the package installation test requires root".to_owned());
+        bail!("the package installation test requires root");
     }
     let binary = match file {
-        Some(file) => fs::canonicalize(file).map_err(|error| format!("cannot use --binary {file}: {error}"))?,
+        Some(file) => fs::canonicalize(file).with_context(|| format!("cannot use --binary {file}"))?,
         None => crate::test::build().and_then(|()| built("quorate"))?,
     };
 
@@ -96,9 +97,9 @@ fn build_and_check_package(file: Option<&str>) -> Result<(), String> {
 }
 
 /// Tests the release in `target/dist`. If there is none, builds one for the host's architecture.
-fn check_release(release: &Release) -> Result<(), String> {
+fn check_release(release: &Release) -> Result<()> {
     if !(is_root() && exists("mmdebstrap")) {
-        return Err("the package installation test requires root and the Debian package mmdebstrap".to_owned());
+        bail!("the package installation test requires root and the Debian package mmdebstrap");
     }
     peers::fetch()?;
     if !dist_dir().is_dir() {
@@ -110,7 +111,7 @@ fn check_release(release: &Release) -> Result<(), String> {
     image::check(&dist_dir().join(release.image()), &[])
 }
 
-fn build_release(includes_other: bool, profile: Option<&Path>) -> Result<(), String> {
+fn build_release(includes_other: bool, profile: Option<&Path>) -> Result<()> {
     let native = export_head()?;
     let other = includes_other.then(|| native.for_architecture(native.architecture.other()));
     if profile.is_none() {
@@ -122,7 +123,7 @@ fn build_release(includes_other: bool, profile: Option<&Path>) -> Result<(), Str
     // Link-time optimization uses one core for many minutes.
     let (native_binary, other_binary) = std::thread::scope(|scope| {
         let cross = scope.spawn(|| other.as_ref().map(|release| binaries::binary(release, None)).transpose());
-        (binaries::binary(&native, profile), cross.join().unwrap_or_else(|_| Err("thread panicked".to_owned())))
+        (binaries::binary(&native, profile), cross.join().unwrap_or_else(|_| Err(anyhow!("thread panicked"))))
     });
     let (native_binary, other_binary) = (native_binary?, other_binary?);
     let dist = dist_dir();
@@ -141,7 +142,7 @@ fn build_release(includes_other: bool, profile: Option<&Path>) -> Result<(), Str
 }
 
 /// Writes the archive, the package and the image of one architecture.
-fn pack(release: &Release, binary: &Path) -> Result<(), String> {
+fn pack(release: &Release, binary: &Path) -> Result<()> {
     let content = archive::stage(release, binary)?;
     docs::write_licenses_and_sbom(release, &content)?;
     archive::pack(release, &content)?;
@@ -150,14 +151,13 @@ fn pack(release: &Release, binary: &Path) -> Result<(), String> {
 }
 
 /// Exports HEAD to a clean directory. The files get fresh mtimes, or cargo would reuse artifacts built from another commit.
-fn export_head() -> Result<Release, String> {
+fn export_head() -> Result<Release> {
     let release = Release { tree: empty_dir("source")?, ..Release::from_head()? };
     let unpack = "git archive \"$1\" | tar --extract --touch --directory \"$2\"";
     run(Command::new("sh").args(["-c", unpack, "sh", &release.commit]).arg(&release.tree).current_dir(root()))?;
-    let manifest =
-        fs::read_to_string(release.tree.join("Cargo.toml")).map_err(|error| format!("cannot read Cargo.toml: {error}"))?;
+    let manifest = fs::read_to_string(release.tree.join("Cargo.toml")).context("cannot read Cargo.toml")?;
     if !manifest.contains(&format!("\nversion = \"{}\"\n", release.version)) {
-        return Err(format!("version {} is not committed, and a release is built from HEAD; commit it", release.version));
+        bail!("version {} is not committed, and a release is built from HEAD; commit it", release.version);
     }
     Ok(release)
 }
@@ -172,18 +172,18 @@ fn work_dir() -> PathBuf {
 }
 
 /// Creates an empty directory under [`work_dir`].
-fn empty_dir(name: &str) -> Result<PathBuf, String> {
+fn empty_dir(name: &str) -> Result<PathBuf> {
     let dir = work_dir().join(name);
     let _ = fs::remove_dir_all(&dir);
     create_dir(&dir)?;
     Ok(dir)
 }
 
-fn create_dir(path: &Path) -> Result<(), String> {
-    fs::create_dir_all(path).map_err(|error| format!("cannot create {}: {error}", path.display()))
+fn create_dir(path: &Path) -> Result<()> {
+    fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display()))
 }
 
 /// Copies recursively, preserving attributes.
-fn copy(from: &Path, to: &Path) -> Result<(), String> {
+fn copy(from: &Path, to: &Path) -> Result<()> {
     run_quiet(Command::new("cp").arg("-a").arg(from).arg(to))
 }

@@ -1,6 +1,7 @@
 //! Runs the explorer (`crates/tools/explore`).
 
 use crate::shell::{cargo, run};
+use anyhow::{Result, anyhow};
 use std::thread;
 use std::time::Duration;
 
@@ -10,12 +11,12 @@ const PROTOCOLS: [&str; 2] = ["raft", "zab"];
 const CI_CLUSTERS: &str = "300";
 
 /// Runs `cargo xtask explore`: the explorer with these arguments, or without any, CI's searches.
-pub(crate) fn command(arguments: &[String]) -> Result<(), String> {
+pub(crate) fn command(arguments: &[String]) -> Result<()> {
     if arguments.is_empty() { fixed_search() } else { explore(&arguments.iter().map(String::as_str).collect::<Vec<_>>()) }
 }
 
 /// Tries every single deviation, and a fixed set of random clusters.
-pub(crate) fn fixed_search() -> Result<(), String> {
+pub(crate) fn fixed_search() -> Result<()> {
     for_each_protocol(|protocol| {
         explore(&[protocol, "exhaustive"])?;
         explore(&[protocol, "guided", "--seed", "1", "--clusters", CI_CLUSTERS])
@@ -23,7 +24,7 @@ pub(crate) fn fixed_search() -> Result<(), String> {
 }
 
 /// Runs the guided search of each protocol for `duration`.
-pub(crate) fn random_search(seed: u32, duration: Duration) -> Result<(), String> {
+pub(crate) fn random_search(seed: u32, duration: Duration) -> Result<()> {
     let (seed, seconds) = (seed.to_string(), duration.as_secs().max(1).to_string());
     for_each_protocol(|protocol| {
         explore(&[protocol, "nearby", "--seed", &seed])?;
@@ -32,23 +33,23 @@ pub(crate) fn random_search(seed: u32, duration: Duration) -> Result<(), String>
 }
 
 /// Checks that the explorer finds the mutants in the patched copy that `cargo_options` selects.
-pub(crate) fn find_mutants(cargo_options: &[&str]) -> Result<(), String> {
+pub(crate) fn find_mutants(cargo_options: &[&str]) -> Result<()> {
     let options = [cargo_options, &["--features", "mutants"]].concat();
     for_each_protocol(|protocol| explore_with(&options, &[protocol, "mutants"]))
 }
 
 /// Runs the searches side by side, because each uses one core.
-fn for_each_protocol(search: impl Fn(&str) -> Result<(), String> + Sync) -> Result<(), String> {
+fn for_each_protocol(search: impl Fn(&str) -> Result<()> + Sync) -> Result<()> {
     thread::scope(|scope| {
         let searches = PROTOCOLS.map(|protocol| scope.spawn(|| search(protocol)));
-        searches.into_iter().try_for_each(|search| search.join().unwrap_or_else(|_| Err("thread panicked".to_owned())))
+        searches.into_iter().try_for_each(|search| search.join().unwrap_or_else(|_| Err(anyhow!("thread panicked"))))
     })
 }
 
-fn explore(arguments: &[&str]) -> Result<(), String> {
+fn explore(arguments: &[&str]) -> Result<()> {
     explore_with(&[], arguments)
 }
 
-fn explore_with(cargo_options: &[&str], arguments: &[&str]) -> Result<(), String> {
+fn explore_with(cargo_options: &[&str], arguments: &[&str]) -> Result<()> {
     run(cargo("run").args(["--profile", "explore", "--package", "explore"]).args(cargo_options).arg("--").args(arguments))
 }

@@ -10,13 +10,14 @@
 //! ```
 
 use crate::shell::{exists, read, root, run, run_quiet};
+use anyhow::{Context, Result, anyhow, bail};
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
-use std::{fs, io, thread};
+use std::{fs, thread};
 
 /// Duration per target, unless `QUORATE_FUZZ_SECONDS` sets the total.
 const DEFAULT_DURATION: Duration = Duration::from_secs(60);
@@ -29,19 +30,19 @@ const TARGET_ENV: &str = "QUORATE_FUZZ_TARGET";
 const EXPORT_ENV: &str = "QUORATE_FUZZ_EXPORT";
 
 /// Runs `cargo xtask fuzz`.
-pub(crate) fn command() -> Result<(), String> {
+pub(crate) fn command() -> Result<()> {
     let Ok(text) = std::env::var("QUORATE_FUZZ_SECONDS") else { return fuzz(DEFAULT_DURATION) };
-    let seconds = text.parse().map_err(|_| format!("invalid QUORATE_FUZZ_SECONDS {text:?}: expected an integer"))?;
+    let seconds = text.parse().map_err(|_| anyhow!("invalid QUORATE_FUZZ_SECONDS {text:?}: expected an integer"))?;
     fuzz_for(Duration::from_secs(seconds))
 }
 
 /// Fuzzes each target for `per_target`.
-pub(crate) fn fuzz(per_target: Duration) -> Result<(), String> {
+pub(crate) fn fuzz(per_target: Duration) -> Result<()> {
     Fuzzer::prepare()?.run_all(per_target)
 }
 
 /// Divides `total` evenly among the targets. They run in parallel, so more cores finish sooner.
-pub(crate) fn fuzz_for(total: Duration) -> Result<(), String> {
+pub(crate) fn fuzz_for(total: Duration) -> Result<()> {
     let fuzzer = Fuzzer::prepare()?;
     fuzzer.run_all(total / fuzzer.targets.len() as u32)
 }
@@ -54,7 +55,7 @@ struct Fuzzer {
 
 impl Fuzzer {
     /// Builds the binary and exports its examples.
-    fn prepare() -> Result<Fuzzer, String> {
+    fn prepare() -> Result<Fuzzer> {
         let program = build()?;
         let examples = work_dir().join("examples");
         let _ = fs::remove_dir_all(&examples);
@@ -67,7 +68,7 @@ impl Fuzzer {
     }
 
     /// Runs one target per core, continuing after failures.
-    fn run_all(&self, per_target: Duration) -> Result<(), String> {
+    fn run_all(&self, per_target: Duration) -> Result<()> {
         // libFuzzer takes whole seconds, and 0 means no limit.
         let seconds = per_target.as_secs().max(1);
         let jobs = thread::available_parallelism().map_or(1, NonZero::get).min(self.targets.len());
@@ -80,7 +81,7 @@ impl Fuzzer {
                 scope.spawn(|| {
                     while let Some(target) = self.targets.get(next.fetch_add(1, Ordering::Relaxed)) {
                         if let Err(error) = self.run_target(target, seconds) {
-                            let failure = format!("fuzz target {target}: {error}");
+                            let failure = format!("fuzz target {target}: {error:#}");
                             eprintln!("xtask: {failure}");
                             failure_tx.send(failure).expect("the receiver outlives the scope");
                         }
@@ -90,18 +91,18 @@ impl Fuzzer {
         });
 
         let failures: Vec<String> = failures.try_iter().collect();
-        if failures.is_empty() { Ok(()) } else { Err(failures.join("\n    ")) }
+        if failures.is_empty() { Ok(()) } else { Err(anyhow!(failures.join("\n    "))) }
     }
 
-    fn run_target(&self, target: &str, seconds: u64) -> Result<(), String> {
+    fn run_target(&self, target: &str, seconds: u64) -> Result<()> {
         let examples = work_dir().join("examples").join(target);
         let corpus = work_dir().join("corpus").join(target);
         let output = work_dir().join("output").join(target);
         for dir in [&corpus, &output] {
-            fs::create_dir_all(dir).map_err(failed("create", dir))?;
+            fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         }
         let log_path = output.join("log");
-        let log_file = fs::File::create(&log_path).map_err(failed("create", &log_path))?;
+        let log_file = fs::File::create(&log_path).with_context(|| format!("cannot create {}", log_path.display()))?;
 
         let mut command = Command::new(&self.program);
         command.env(TARGET_ENV, target).args(["-timeout=20", "-rss_limit_mb=3000"]);
@@ -109,27 +110,31 @@ impl Fuzzer {
         command.arg(format!("-artifact_prefix={}/", output.display()));
         // libFuzzer reads both directories, and adds new inputs to the first.
         command.arg(&corpus).arg(&examples);
-        let status = command.stdin(Stdio::null()).stderr(log_file).status().map_err(failed("run", &self.program))?;
+        let status = command
+            .stdin(Stdio::null())
+            .stderr(log_file)
+            .status()
+            .with_context(|| format!("cannot run {}", self.program.display()))?;
 
-        let log = fs::read(&log_path).map_err(failed("read", &log_path))?;
+        let log = fs::read(&log_path).with_context(|| format!("cannot read {}", log_path.display()))?;
         let log = String::from_utf8_lossy(&log);
         if status.success() {
             eprintln!("xtask: fuzz target {target}: {}", log.lines().last().unwrap_or_default());
             return Ok(());
         }
         let failure = format!("failed ({status}); see {}", log_path.display());
-        Err(match failing_input(&log) {
-            Some(input) => format!("{failure}; replay the input with `{TARGET_ENV}={target} {} {input}`", self.program.display()),
-            None => failure,
-        })
+        match failing_input(&log) {
+            Some(input) => bail!("{failure}; replay the input with `{TARGET_ENV}={target} {} {input}`", self.program.display()),
+            None => bail!(failure),
+        }
     }
 }
 
 /// Returns a size that lets the largest example grow. libFuzzer truncates larger inputs.
-fn input_bytes_max(examples: &Path) -> Result<u64, String> {
+fn input_bytes_max(examples: &Path) -> Result<u64> {
     let mut bytes_max = DEFAULT_INPUT_BYTES_MAX;
     for example in list(examples)? {
-        bytes_max = bytes_max.max(2 * example.metadata().map_err(failed("read", examples))?.len());
+        bytes_max = bytes_max.max(2 * example.metadata().with_context(|| format!("cannot read {}", examples.display()))?.len());
     }
     Ok(bytes_max)
 }
@@ -141,9 +146,9 @@ fn failing_input(log: &str) -> Option<&str> {
 }
 
 /// Builds the libFuzzer binary, and returns its path.
-fn build() -> Result<PathBuf, String> {
+fn build() -> Result<PathBuf> {
     if !["c++", "g++", "clang++"].iter().any(|compiler| exists(compiler)) {
-        return Err("libFuzzer requires a C++ compiler: install g++ or clang".to_owned());
+        bail!("libFuzzer requires a C++ compiler: install g++ or clang");
     }
     let mut path = std::ffi::OsString::from(install()?.join("bin"));
     if let Some(inherited) = std::env::var_os("PATH") {
@@ -166,7 +171,7 @@ fn build() -> Result<PathBuf, String> {
 }
 
 /// Builds cargo-fuzz if it is missing.
-fn install() -> Result<PathBuf, String> {
+fn install() -> Result<PathBuf> {
     let tools = root().join("target/tools");
     if !tools.join("bin/cargo-fuzz").is_file() {
         let mut install = Command::new("cargo");
@@ -180,12 +185,8 @@ fn work_dir() -> PathBuf {
     root().join("target/fuzz")
 }
 
-fn list(dir: &Path) -> Result<Vec<fs::DirEntry>, String> {
-    fs::read_dir(dir).and_then(|entries| entries.collect()).map_err(failed("list", dir))
-}
-
-fn failed(action: &str, path: &Path) -> impl FnOnce(io::Error) -> String {
-    move |error| format!("cannot {action} {}: {error}", path.display())
+fn list(dir: &Path) -> Result<Vec<fs::DirEntry>> {
+    fs::read_dir(dir).and_then(|entries| entries.collect()).with_context(|| format!("cannot list {}", dir.display()))
 }
 
 #[cfg(test)]

@@ -19,17 +19,18 @@ use crate::dist::{self, dist_dir};
 use crate::peers;
 use crate::release::{Architecture, Release};
 use crate::shell::{is_root, root as tree};
+use anyhow::{Context, Result, anyhow, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Builds the image from the release binary or a given one. `--check` runs the image, and builds it if it is missing.
-pub(crate) fn image(arguments: &[String]) -> Result<(), String> {
+pub(crate) fn image(arguments: &[String]) -> Result<()> {
     let release = Release::from_head()?;
     match arguments {
         [] => build(&release, &released_binary(&release)?).map(|_| ()),
         [flag, extra_files @ ..] if flag == "--check" => {
             if !is_root() {
-                return Err("running containers without an engine requires root".to_owned());
+                bail!("running containers without an engine requires root");
             }
             if !archive(&release).is_file() {
                 build(&release, &released_binary(&release)?)?;
@@ -37,12 +38,12 @@ pub(crate) fn image(arguments: &[String]) -> Result<(), String> {
             check(&archive(&release), extra_files)
         }
         [binary] if !binary.starts_with('-') => build(&release, Path::new(binary)).map(|_| ()),
-        _ => Err("usage: cargo xtask image [BINARY | --check [COMPOSE_FILE]...]".to_owned()),
+        _ => Err(anyhow!("usage: cargo xtask image [BINARY | --check [COMPOSE_FILE]...]")),
     }
 }
 
 /// Runs the image in several configurations, including the compose files in `docs/deploy` and any given ones. Requires root.
-pub(crate) fn check(archive: &Path, extra_files: &[String]) -> Result<(), String> {
+pub(crate) fn check(archive: &Path, extra_files: &[String]) -> Result<()> {
     // docker-compose parses the files.
     peers::python::fetch()?;
 
@@ -52,25 +53,25 @@ pub(crate) fn check(archive: &Path, extra_files: &[String]) -> Result<(), String
 }
 
 /// Builds the image of `binary`, and returns the path of its archive.
-pub(crate) fn build(release: &Release, binary: &Path) -> Result<PathBuf, String> {
+pub(crate) fn build(release: &Release, binary: &Path) -> Result<PathBuf> {
     let packages = root::stage_debian(release.architecture, &empty_dir("debian")?)?;
     root::stage_quorate(binary, &empty_dir("quorate")?)?;
     let layers = [root::layer(release, "debian", &[])?, root::layer(release, "quorate", &root::ZOOKEEPER_DIRS)?];
     let archive = archive(release);
     oci::write(release, &layers, &packages, &archive)?;
-    let megabytes = fs::metadata(&archive).map_err(|error| error.to_string())?.len().div_ceil(1_000_000);
+    let megabytes = fs::metadata(&archive)?.len().div_ceil(1_000_000);
     println!("{} ({megabytes} MB)", archive.display());
     Ok(archive)
 }
 
 /// Combines the images of all architectures in `dir`.
-pub(crate) fn combine(release: &Release, dir: &Path) -> Result<(), String> {
+pub(crate) fn combine(release: &Release, dir: &Path) -> Result<()> {
     let images = Architecture::ALL.map(|architecture| dir.join(release.for_architecture(architecture).image()));
     oci::combine(release, &images, &dir.join(release.multi_architecture_image()))
 }
 
 /// Extracts the binary from the release archive. Without an archive, builds the release binary of HEAD.
-fn released_binary(release: &Release) -> Result<PathBuf, String> {
+fn released_binary(release: &Release) -> Result<PathBuf> {
     let archive = dist_dir().join(release.archive());
     if !archive.is_file() {
         return dist::binary_for(release.architecture);
@@ -85,17 +86,17 @@ fn archive(release: &Release) -> PathBuf {
 }
 
 /// Creates an empty directory for intermediate files.
-fn empty_dir(name: &str) -> Result<PathBuf, String> {
+fn empty_dir(name: &str) -> Result<PathBuf> {
     let dir = tree().join("target/image/parts").join(name);
     let _ = fs::remove_dir_all(&dir);
     create_dir(&dir)?;
     Ok(dir)
 }
 
-fn create_dir(path: &Path) -> Result<(), String> {
-    fs::create_dir_all(path).map_err(|error| format!("cannot create {}: {error}", path.display()))
+fn create_dir(path: &Path) -> Result<()> {
+    fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display()))
 }
 
-fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<(), String> {
-    fs::write(path, bytes).map_err(|error| format!("cannot write {}: {error}", path.display()))
+fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
+    fs::write(path, bytes).with_context(|| format!("cannot write {}", path.display()))
 }

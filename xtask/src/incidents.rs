@@ -3,26 +3,27 @@
 use crate::shell::metadata;
 use crate::stages::TestResults;
 use crate::test_run::cargo_test;
+use anyhow::{Context, Result};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 /// Runs all incidents. A seed varies the affected members and the durations, and adds load.
-pub(crate) fn incidents(seed: Option<&str>, binary: Option<&Path>) -> Result<TestResults, String> {
+pub(crate) fn incidents(seed: Option<&str>, binary: Option<&Path>) -> Result<TestResults> {
     crate::peers::fetch()?;
-    let target = metadata()?["target_directory"].as_str().map(PathBuf::from).ok_or("cargo metadata has no target_directory")?;
+    let target = metadata()?["target_directory"].as_str().map(PathBuf::from).context("cargo metadata has no target_directory")?;
     let report = target.join("incidents.tsv");
-    let io_error = |error: io::Error| format!("{}: {error}", report.display());
+    let context = || report.display().to_string();
     match fs::remove_file(&report) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_error(error)),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error).with_context(context),
         _ => {}
     }
-    let path = report.to_str().ok_or_else(|| format!("path {} is not valid UTF-8", report.display()))?;
+    let path = report.to_str().with_context(|| format!("path {} is not valid UTF-8", report.display()))?;
     let mut variables = vec![("QUORATE_INCIDENTS_REPORT", path)];
     variables.extend(seed.map(|seed| ("QUORATE_INCIDENTS_SEED", seed)));
     let binary = binary.map(Path::to_string_lossy);
     variables.extend(binary.as_deref().map(|binary| (crate::dist::BINARY_ENV, binary)));
     let results = cargo_test(&["--workspace", "--test", "processes"], &["--include-ignored", "incidents::"], &variables)?;
-    let rows = fs::read_to_string(&report).map_err(io_error)?;
+    let rows = fs::read_to_string(&report).with_context(context)?;
     println!(
         "\nDiagnoses by `quorate why`{}:\n\n{}",
         seed.map_or_else(String::new, |seed| format!(", QUORATE_INCIDENTS_SEED={seed}")),

@@ -2,23 +2,24 @@
 
 use crate::compiler;
 use crate::shell::{built, cargo, read, root, run};
+use anyhow::Result;
 use std::process::Command;
 
 const WORKSPACE_MANIFESTS: [&str; 2] = ["Cargo.toml", "tests/standalone/Cargo.toml"];
 
-pub(crate) fn format() -> Result<(), String> {
+pub(crate) fn format() -> Result<()> {
     install("rustfmt", "fmt")?;
     WORKSPACE_MANIFESTS.iter().try_for_each(|manifest| run(cargo("fmt").args(["--all", "--check", "--manifest-path", manifest])))
 }
 
 /// Returns the environment that runs Clippy as part of a build.
-pub(crate) fn clippy_env() -> Result<compiler::Environment, String> {
+pub(crate) fn clippy_env() -> Result<compiler::Environment> {
     install("clippy", "clippy")?;
     compiler::clippy_env()
 }
 
 /// Applies Clippy and rustfmt fixes, and regenerates the protobuf code and docs/reference/.
-pub(crate) fn fix() -> Result<(), String> {
+pub(crate) fn fix() -> Result<()> {
     crate::standalone::update_lock_file()?;
     crate::messages::write()?;
     run(cargo("clippy").args(["--workspace", "--all-targets", "--fix", "--allow-dirty", "--allow-staged"]))?;
@@ -28,7 +29,7 @@ pub(crate) fn fix() -> Result<(), String> {
 }
 
 /// Installs a missing component with rustup.
-fn install(component: &str, command: &str) -> Result<(), String> {
+fn install(component: &str, command: &str) -> Result<()> {
     if read(cargo(command).arg("--version")).is_ok() {
         return Ok(());
     }

@@ -33,6 +33,7 @@ mod test;
 mod test_run;
 mod tidy;
 
+use anyhow::{Result, anyhow};
 use stages::Stages;
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -134,19 +135,19 @@ fn main() -> ExitCode {
             print!("{USAGE}");
             Ok(())
         }
-        Some(other) => Err(format!("unknown command {other:?}\n\n{USAGE}")),
-        None => Err(USAGE.to_owned()),
+        Some(other) => Err(anyhow!("unknown command {other:?}\n\n{USAGE}")),
+        None => Err(anyhow!(USAGE)),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("xtask: {}", error.trim_end());
+            eprintln!("xtask: {}", format!("{error:#}").trim_end());
             ExitCode::FAILURE
         }
     }
 }
 
-fn all_incidents(seed: Option<&str>) -> Result<(), String> {
+fn all_incidents(seed: Option<&str>) -> Result<()> {
     let mut stages = Stages::default();
     stages.run("incidents", || incidents::incidents(seed, None));
     stages.report()

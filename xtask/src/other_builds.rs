@@ -6,6 +6,7 @@ use crate::release::Architecture;
 use crate::shell::{cargo, root, run};
 use crate::stages::{Stages, TestResults};
 use crate::test_run::cargo_test;
+use anyhow::{Context, Result, anyhow};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ const RELEASES: [(&str, bool); 6] =
 pub(crate) const LATEST_RELEASE: &str = RELEASES[RELEASES.len() - 1].0;
 
 /// Upgrades clusters of the latest `count` releases.
-pub(crate) fn upgrades(count: usize, binary: impl Fn() -> Result<PathBuf, String>) -> Stages {
+pub(crate) fn upgrades(count: usize, binary: impl Fn() -> Result<PathBuf>) -> Stages {
     let mut stages = Stages::default();
     for (commit, is_rolling) in RELEASES.into_iter().rev().take(count) {
         stages.run(commit, || test_with(&binary()?, &build_commit(commit)?, is_rolling));
@@ -28,7 +29,7 @@ pub(crate) fn upgrades(count: usize, binary: impl Fn() -> Result<PathBuf, String
 }
 
 /// Mixes this architecture with the other, which QEMU emulates.
-pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result<TestResults, String> {
+pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result<TestResults> {
     let other = Architecture::host()?.other();
     let binary = other_binary.map_or_else(|| dist::binary_for(other), Ok)?;
     let emulator = qemu::command(other, &binary)?;
@@ -37,11 +38,11 @@ pub(crate) fn architectures(own: &Path, other_binary: Option<PathBuf>) -> Result
     let script = work_dir()?.join(other.name());
     fs::write(&script, format!("#!/bin/sh\nexec {} \"$@\"\n", words.join(" ")))
         .and_then(|()| fs::set_permissions(&script, fs::Permissions::from_mode(0o755)))
-        .map_err(|error| format!("cannot write {}: {error}", script.display()))?;
+        .with_context(|| format!("cannot write {}", script.display()))?;
     test_with(own, &script, true)
 }
 
-fn test_with(own: &Path, other: &Path, is_rolling: bool) -> Result<TestResults, String> {
+fn test_with(own: &Path, other: &Path, is_rolling: bool) -> Result<TestResults> {
     peers::fetch()?;
     let scenarios = if is_rolling { "scenarios::other_builds::" } else { "scenarios::other_builds::after_a_full_stop::" };
     let filter = ["--ignored", "--test-threads=2", scenarios];
@@ -51,23 +52,23 @@ fn test_with(own: &Path, other: &Path, is_rolling: bool) -> Result<TestResults, 
 }
 
 /// Returns an unoptimized binary of `commit`, and builds it if necessary.
-pub(crate) fn build_commit(commit: &str) -> Result<PathBuf, String> {
+pub(crate) fn build_commit(commit: &str) -> Result<PathBuf> {
     let dir = work_dir()?;
     let binary = dir.join(commit);
     if !binary.is_file() {
         let unpack = r#"rm -rf source && mkdir source && git -C "$1" archive "$2" | tar --extract --touch --directory source"#;
         run(Command::new("sh").args(["-c", unpack, "sh"]).arg(root()).arg(commit).current_dir(&dir))
-            .map_err(|error| format!("{error}; a shallow clone needs `git fetch --unshallow`"))?;
+            .map_err(|error| anyhow!("{error:#}; a shallow clone needs `git fetch --unshallow`"))?;
         let mut build = cargo("build");
         build.args(["--locked", "--package", "quorate", "--config", "profile.dev.debug=false", "--target-dir", "../build"]);
         run(build.env("CARGO_INCREMENTAL", "0").current_dir(dir.join("source")))?;
-        fs::rename(dir.join("build/debug/quorate"), &binary).map_err(|error| format!("cannot move {commit}: {error}"))?;
+        fs::rename(dir.join("build/debug/quorate"), &binary).with_context(|| format!("cannot move {commit}"))?;
     }
     Ok(binary)
 }
 
-fn work_dir() -> Result<PathBuf, String> {
+fn work_dir() -> Result<PathBuf> {
     let dir = root().join("target/other-builds");
-    fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     Ok(dir)
 }

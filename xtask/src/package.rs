@@ -5,6 +5,7 @@
 //! A package gets the prefix `quorate-`, and its library keeps the short name, so that a program's code is the same for both.
 
 use crate::shell::{cargo, metadata, root, run, run_quiet};
+use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -23,7 +24,7 @@ const INTERNAL: [&str; 7] = ["identity", "journal", "replica", "resolver", "runt
 const OMITTED_FEATURES: [&str; 2] = ["servers", "mutants"];
 
 /// Returns the `.crate` files.
-pub(crate) fn package() -> Result<Vec<PathBuf>, String> {
+pub(crate) fn package() -> Result<Vec<PathBuf>> {
     let workspace = root().join("target/crates");
     let _ = fs::remove_dir_all(workspace.join("crates"));
     write(&workspace.join("Cargo.toml"), "[workspace]\nresolver = \"3\"\nmembers = [\"crates/*\"]\n")?;
@@ -52,14 +53,14 @@ pub(crate) fn package() -> Result<Vec<PathBuf>, String> {
 }
 
 /// Checks that the packages depend only on each other and the registry.
-pub(crate) fn check_dependencies() -> Result<(), String> {
+pub(crate) fn check_dependencies() -> Result<()> {
     let metadata = metadata()?;
     let mut packages = items(&metadata["packages"]).filter(|package| is_packaged(text(&package["name"])));
     packages.try_for_each(|package| manifest(package).map(drop))
 }
 
 /// Copies a crate to `dir`. Its tests stay behind, because they use files of the repository.
-fn stage(package: &Value, dir: &Path) -> Result<(), String> {
+fn stage(package: &Value, dir: &Path) -> Result<()> {
     let source = Path::new(text(&package["manifest_path"])).with_file_name("");
     write(&dir.join("Cargo.toml"), &manifest(package)?)?;
     write(&dir.join("README.md"), &readme(package)?)?;
@@ -68,18 +69,18 @@ fn stage(package: &Value, dir: &Path) -> Result<(), String> {
     paths.iter().filter(|path| path.exists()).try_for_each(|path| copy(path, dir))
 }
 
-fn readme(package: &Value) -> Result<String, String> {
+fn readme(package: &Value) -> Result<String> {
     let name = text(&package["name"]);
     let heading = format!("# {PREFIX}{name}\n\n{}.\n\n", text(&package["description"]));
     match PUBLIC.iter().find(|(public, _)| *public == name) {
-        Some((_, Some(guide))) => fs::read_to_string(root().join(guide)).map_err(|error| format!("cannot read {guide}: {error}")),
+        Some((_, Some(guide))) => fs::read_to_string(root().join(guide)).with_context(|| format!("cannot read {guide}")),
         Some((_, None)) => Ok(format!("{heading}Import it as `{name}`. For a complete Raft member, use `{PREFIX}raft-node`.\n")),
         None => Ok(format!("{heading}This is a part of `{PREFIX}raft-node`. Its API can change in any release.\n")),
     }
 }
 
 /// JSON's strings, booleans and arrays are valid TOML, so the values of the metadata are printed as they are.
-fn manifest(package: &Value) -> Result<String, String> {
+fn manifest(package: &Value) -> Result<String> {
     let name = text(&package["name"]);
     let mut lines = vec!["[package]".to_owned(), format!("name = \"{PREFIX}{name}\"")];
     for key in ["version", "description", "edition", "rust_version", "license"] {
@@ -108,7 +109,7 @@ fn manifest(package: &Value) -> Result<String, String> {
     Ok(lines.join("\n") + "\n")
 }
 
-fn dependency_line(package: &Value, dependency: &Value) -> Result<String, String> {
+fn dependency_line(package: &Value, dependency: &Value) -> Result<String> {
     let name = text(&dependency["name"]);
     let source = if dependency["path"].is_null() {
         format!("version = {}", dependency["req"])
@@ -117,10 +118,7 @@ fn dependency_line(package: &Value, dependency: &Value) -> Result<String, String
         format!("package = \"{PREFIX}{name}\", path = \"../{name}\", version = \"={}\"", text(&package["version"]))
     } else {
         let dependent = text(&package["name"]);
-        return Err(format!(
-            "{dependent} depends on {name}, which is not packaged: remove the dependency, or add it to {}",
-            file!()
-        ));
+        bail!("{dependent} depends on {name}, which is not packaged: remove the dependency, or add it to {}", file!());
     };
 
     Ok(format!(
@@ -141,12 +139,12 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn write(path: &Path, content: &str) -> Result<(), String> {
+fn write(path: &Path, content: &str) -> Result<()> {
     fs::create_dir_all(path.with_file_name(""))
         .and_then(|()| fs::write(path, content))
-        .map_err(|error| format!("cannot write {}: {error}", path.display()))
+        .with_context(|| format!("cannot write {}", path.display()))
 }
 
-fn copy(path: &Path, dir: &Path) -> Result<(), String> {
+fn copy(path: &Path, dir: &Path) -> Result<()> {
     run_quiet(Command::new("cp").arg("-R").arg(path).arg(dir))
 }

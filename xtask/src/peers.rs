@@ -44,14 +44,15 @@ pub(crate) mod zookeeper_c;
 
 use crate::release::Architecture;
 use crate::shell::root;
+use anyhow::{Context, Result, anyhow};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Fetches one test dependency.
-pub(crate) type Fetcher = fn() -> Result<(), String>;
+pub(crate) type Fetcher = fn() -> Result<()>;
 
 /// Fetches all missing dependencies, continuing after failures.
-pub(crate) fn fetch() -> Result<(), String> {
+pub(crate) fn fetch() -> Result<()> {
     let fetchers: [Fetcher; 14] = [
         etcd::fetch,
         prometheus::fetch,
@@ -68,18 +69,23 @@ pub(crate) fn fetch() -> Result<(), String> {
         patroni::fetch,
         conda::fetch_helm,
     ];
-    let failed: Vec<String> = fetchers.iter().filter_map(|fetcher| fetcher().err()).collect();
-    if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
+    join_failures(fetchers.iter().map(|fetcher| fetcher()))
+}
+
+/// Consumes all results, and fails with one line per error.
+fn join_failures(results: impl Iterator<Item = Result<()>>) -> Result<()> {
+    let failed: Vec<String> = results.filter_map(Result::err).map(|error| format!("{error:#}")).collect();
+    if failed.is_empty() { Ok(()) } else { Err(anyhow!(failed.join("\n"))) }
 }
 
 /// Downloads packages from a Debian release without unpacking them.
-pub(crate) fn download(suite: &'static str, architecture: Architecture, packages: &[&str], into: &Path) -> Result<(), String> {
+pub(crate) fn download(suite: &'static str, architecture: Architecture, packages: &[&str], into: &Path) -> Result<()> {
     let packages: Vec<String> = packages.iter().map(|package| (*package).to_owned()).collect();
     apt::Apt::open_for(suite, (!architecture.is_host()).then_some(architecture))?.download(&packages, into).map(|_| ())
 }
 
 /// Returns the URI of the host's Debian mirror.
-pub(crate) fn mirror() -> Result<String, String> {
+pub(crate) fn mirror() -> Result<String> {
     sources::debian_mirror().map(|mirror| mirror.uri)
 }
 
@@ -90,7 +96,7 @@ pub(crate) fn peer_dir(name: &str) -> PathBuf {
 
 /// Creates an empty staging directory for `name`. It is renamed into place at the end, so an interrupted run leaves nothing that
 /// looks complete.
-fn staging_dir(name: &str) -> Result<PathBuf, String> {
+fn staging_dir(name: &str) -> Result<PathBuf> {
     let staging_dir = peer_dir(&format!(".{name}"));
     let _ = fs::remove_dir_all(&staging_dir);
     create_dir(&staging_dir)?;
@@ -98,12 +104,12 @@ fn staging_dir(name: &str) -> Result<PathBuf, String> {
 }
 
 /// Renames the [`staging_dir`] of `name` into place.
-fn commit_staging(name: &str) -> Result<(), String> {
+fn commit_staging(name: &str) -> Result<()> {
     let target = peer_dir(name);
     let _ = fs::remove_dir_all(&target);
-    fs::rename(peer_dir(&format!(".{name}")), &target).map_err(|error| format!("cannot rename to {}: {error}", target.display()))
+    fs::rename(peer_dir(&format!(".{name}")), &target).with_context(|| format!("cannot rename to {}", target.display()))
 }
 
-fn create_dir(path: &Path) -> Result<(), String> {
-    fs::create_dir_all(path).map_err(|error| format!("cannot create {}: {error}", path.display()))
+fn create_dir(path: &Path) -> Result<()> {
+    fs::create_dir_all(path).with_context(|| format!("cannot create {}", path.display()))
 }

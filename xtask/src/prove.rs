@@ -11,16 +11,18 @@ use options::{Length, Options};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::process::Command;
 use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, anyhow, bail};
 use table::{STAGES, Stage};
 
 /// The distance between the first seeds of a soak's repetitions, which exceeds the number of seeds that one uses.
 const SEED_STEP: u32 = 1_000;
 
 /// Runs the gate, or the stages that `arguments` names.
-pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
+pub(crate) fn prove(arguments: &[String]) -> Result<()> {
     let (selected, mut options) = Options::parse(arguments)?;
     if matches!(options.length, Length::Soak(_)) {
-        return Err("--for belongs to `cargo xtask soak`".to_owned());
+        bail!("--for belongs to `cargo xtask soak`");
     }
     if !selected.is_empty() && !options.resumes {
         return run(Stages::default(), &selected, &options);
@@ -32,15 +34,15 @@ pub(crate) fn prove(arguments: &[String]) -> Result<(), String> {
 }
 
 /// Runs each stage for a duration.
-pub(crate) fn soak(arguments: &[String]) -> Result<(), String> {
+pub(crate) fn soak(arguments: &[String]) -> Result<()> {
     let (selected, options) = Options::parse(arguments)?;
     if selected.is_empty() || options.resumes || !matches!(options.length, Length::Soak(_)) {
-        return Err("a soak needs a stage and a duration, and cannot resume: `cargo xtask soak search --for 2h`".to_owned());
+        bail!("a soak needs a stage and a duration, and cannot resume: `cargo xtask soak search --for 2h`");
     }
     run(Stages::default(), &selected, &options)
 }
 
-fn run(mut stages: Stages, selected: &[&Stage], options: &Options) -> Result<(), String> {
+fn run(mut stages: Stages, selected: &[&Stage], options: &Options) -> Result<()> {
     println!("The first seed is {}.", options.seed);
     for stage in selected {
         stages.run_group(stage.name, || match options.length {
@@ -48,7 +50,7 @@ fn run(mut stages: Stages, selected: &[&Stage], options: &Options) -> Result<(),
             _ => stage.run(options),
         });
     }
-    stages.report().map_err(|error| format!("{error}; `--seed {}` repeats this run's choices", options.seed))
+    stages.report().map_err(|error| anyhow!("{error:#}; `--seed {}` repeats this run's choices", options.seed))
 }
 
 /// Runs a stage with new seeds until it fails or the time is up.
@@ -65,19 +67,21 @@ fn repeat(stage: &Stage, options: &Options, duration: Duration) -> Stages {
 }
 
 /// A result counts only for the commit and the binary that it was found on.
-fn resumable_stages(options: &Options) -> Result<Stages, String> {
+fn resumable_stages(options: &Options) -> Result<Stages> {
     let git = |arguments: [&str; 2]| read(Command::new("git").args(arguments).current_dir(root()));
     if !git(["status", "--porcelain"])?.is_empty() {
-        let error = "--resume needs a working tree without changes; commit them, or omit the option";
-        return if options.resumes { Err(error.to_owned()) } else { Ok(Stages::default()) };
+        if options.resumes {
+            bail!("--resume needs a working tree without changes; commit them, or omit the option");
+        }
+        return Ok(Stages::default());
     }
 
     let binary = options.binary()?;
     let mut hasher = DefaultHasher::new();
-    std::fs::read(&binary).map_err(|error| format!("cannot read {}: {error}", binary.display()))?.hash(&mut hasher);
+    std::fs::read(&binary).with_context(|| format!("cannot read {}", binary.display()))?.hash(&mut hasher);
     let dir = root().join(format!("target/prove/{}-{:x}", git(["rev-parse", "HEAD"])?.trim(), hasher.finish()));
     if !options.resumes && dir.exists() {
-        std::fs::remove_dir_all(&dir).map_err(|error| format!("cannot remove {}: {error}", dir.display()))?;
+        std::fs::remove_dir_all(&dir).with_context(|| format!("cannot remove {}", dir.display()))?;
     }
     Ok(Stages::resumable(dir))
 }

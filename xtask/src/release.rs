@@ -1,6 +1,7 @@
 //! What a release is built from, for which processors, and what its files are called.
 
 use crate::shell::{metadata, read, root};
+use anyhow::{Context, Result};
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -14,9 +15,9 @@ pub(crate) enum Architecture {
 impl Architecture {
     pub(crate) const ALL: [Architecture; 2] = [Architecture::Amd64, Architecture::Arm64];
 
-    pub(crate) fn host() -> Result<Architecture, String> {
+    pub(crate) fn host() -> Result<Architecture> {
         let host = Architecture::ALL.into_iter().find(|architecture| architecture.is_host());
-        host.ok_or_else(|| format!("releases are built on x86_64 or aarch64, not on {}", std::env::consts::ARCH))
+        host.with_context(|| format!("releases are built on x86_64 or aarch64, not on {}", std::env::consts::ARCH))
     }
 
     pub(crate) fn is_host(self) -> bool {
@@ -66,15 +67,15 @@ pub(crate) struct Release {
 
 impl Release {
     /// Describes the working tree, for the host's architecture.
-    pub(crate) fn from_head() -> Result<Release, String> {
+    pub(crate) fn from_head() -> Result<Release> {
         let metadata = metadata()?;
         let packages = metadata["packages"].as_array().into_iter().flatten();
         let version = packages.filter(|package| package["name"] == "quorate").find_map(|package| package["version"].as_str());
         let last = read(Command::new("git").args(["log", "-1", "--format=%H %ct"]).current_dir(root()))?;
-        let (commit, time) = last.trim().split_once(' ').ok_or("cannot parse the last commit from git log")?;
+        let (commit, time) = last.trim().split_once(' ').context("cannot parse the last commit from git log")?;
         Ok(Release {
             tree: root(),
-            version: version.ok_or("package quorate not found in cargo metadata")?.to_owned(),
+            version: version.context("package quorate not found in cargo metadata")?.to_owned(),
             architecture: Architecture::host()?,
             commit: commit.to_owned(),
             time: time.to_owned(),
@@ -86,7 +87,7 @@ impl Release {
     }
 
     /// The commit time in UTC, formatted by an option of `date`.
-    pub(crate) fn date(&self, format: &str) -> Result<String, String> {
+    pub(crate) fn date(&self, format: &str) -> Result<String> {
         Ok(read(Command::new("date").args(["--utc", format, &format!("--date=@{}", self.time)]))?.trim().to_owned())
     }
 

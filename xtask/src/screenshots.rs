@@ -2,6 +2,7 @@
 
 use crate::peers;
 use crate::shell::{built, root, run};
+use anyhow::{Context, Result, anyhow, bail};
 use serde_json::Value;
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -19,16 +20,16 @@ const SCREENSHOTS: [(&str, &[&str], &str); 3] = [
 const BYTES_MAX: u64 = 150_000;
 
 /// Writes all screenshots to `docs/screenshots`.
-pub(crate) fn take() -> Result<(), String> {
+pub(crate) fn take() -> Result<()> {
     peers::fetch()?;
     if !peers::peer_dir("chromium").is_file() {
-        return Err("the screenshots need a browser: install Chromium, or set CHROMIUM to its path".to_owned());
+        bail!("the screenshots need a browser: install Chromium, or set CHROMIUM to its path");
     }
     crate::test::build()?;
 
     let program = built("quorate")?;
     let dir = root().join("docs/screenshots");
-    fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+    fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
     for (name, arguments, scenario) in SCREENSHOTS {
         let screenshot = dir.join(name);
         let server = PageServer::start(&program, arguments)?;
@@ -37,9 +38,9 @@ pub(crate) fn take() -> Result<(), String> {
         node.arg(root().join("tests/tools/browser/screenshots.cjs")).args([&server.address, scenario]);
         node.env("NODE_PATH", peers_dir.join("node-playwright/node_modules")).env("CHROMIUM", peers_dir.join("chromium"));
         run(node.env("SCREENSHOT", &screenshot))?;
-        let bytes = fs::metadata(&screenshot).map_err(|error| format!("{}: {error}", screenshot.display()))?.len();
+        let bytes = fs::metadata(&screenshot).with_context(|| screenshot.display().to_string())?.len();
         if bytes > BYTES_MAX {
-            return Err(format!("{} is {bytes} bytes, over the limit of {BYTES_MAX}", screenshot.display()));
+            bail!("{} is {bytes} bytes, over the limit of {BYTES_MAX}", screenshot.display());
         }
         println!("xtask: wrote {}", screenshot.display());
     }
@@ -55,20 +56,20 @@ struct PageServer {
 }
 
 impl PageServer {
-    fn start(program: &Path, arguments: &[&str]) -> Result<PageServer, String> {
+    fn start(program: &Path, arguments: &[&str]) -> Result<PageServer> {
         let dir = root().join("target/screenshots");
-        fs::create_dir_all(&dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+        fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
         // Use a private runtime directory, so that other commands keep using any dev cluster that is already running.
         let command = &mut Command::new(program);
         command.args(arguments).current_dir(&dir).env("XDG_RUNTIME_DIR", &dir).stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut process = command.spawn().map_err(|error| format!("cannot run {}: {error}", program.display()))?;
+        let mut process = command.spawn().with_context(|| format!("cannot run {}", program.display()))?;
         let mut line = String::new();
         let mut lines = BufReader::new(process.stdout.take().expect("stdout is piped"));
         let read = lines.read_line(&mut line);
         let server = PageServer { process, address: address(&line).unwrap_or_default(), _lines: lines };
         match read {
             Ok(_) if !server.address.is_empty() => Ok(server),
-            _ => Err(format!("quorate {} did not print its page URL: {line:?}", arguments.join(" "))),
+            _ => Err(anyhow!("quorate {} did not print its page URL: {line:?}", arguments.join(" "))),
         }
     }
 }

@@ -5,6 +5,7 @@
 
 use crate::peers::{go, node, peer_dir, python::Library};
 use crate::shell::{read, root, run};
+use anyhow::{Result, bail};
 use std::process::Command;
 
 const EXEMPT: &str = include_str!("../../.ci/lint/exempt.txt");
@@ -24,7 +25,7 @@ const MYPY: Library = Library {
 };
 
 /// Checks every file that is not exempt. A tool is fetched only if it has files to check.
-pub(crate) fn check() -> Result<(), String> {
+pub(crate) fn check() -> Result<()> {
     let files =
         read(Command::new("git").args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]).current_dir(root()))?;
     let files: Vec<&str> = files.split('\0').filter(|file| root().join(file).is_file()).collect();
@@ -39,14 +40,14 @@ fn select<'a>(files: &[&'a str], extensions: &[&str], exempt: &str) -> Vec<&'a s
     files.iter().copied().filter(has_extension).filter(|file| !exempt.lines().any(|line| line == *file)).collect()
 }
 
-fn eslint(files: &[&str]) -> Result<(), String> {
+fn eslint(files: &[&str]) -> Result<()> {
     node::fetch_one(ESLINT, ".ci/lint", "eslint")?;
     let modules = peer_dir(ESLINT).join("node_modules");
     let mut eslint = Command::new(modules.join(".bin/eslint"));
     run(eslint.args(["--config", ".ci/lint/eslint.config.cjs"]).args(files).env("NODE_PATH", modules).current_dir(root()))
 }
 
-fn ruff(files: &[&str]) -> Result<(), String> {
+fn ruff(files: &[&str]) -> Result<()> {
     if files.is_empty() {
         return Ok(());
     }
@@ -55,7 +56,7 @@ fn ruff(files: &[&str]) -> Result<(), String> {
     run(ruff.args(["check", "--no-cache", "--config", ".ci/lint/ruff.toml"]).args(files).current_dir(root()))
 }
 
-fn mypy(files: &[&str]) -> Result<(), String> {
+fn mypy(files: &[&str]) -> Result<()> {
     if files.is_empty() {
         return Ok(());
     }
@@ -66,12 +67,12 @@ fn mypy(files: &[&str]) -> Result<(), String> {
 }
 
 /// Each file is a program of its own.
-fn lint_go(files: &[&str]) -> Result<(), String> {
+fn lint_go(files: &[&str]) -> Result<()> {
     for file in files {
         go::fetch()?;
         let difference = read(go::gofmt().args(["-d", file]).current_dir(root()))?;
         if !difference.is_empty() {
-            return Err(format!("{file} is not formatted as gofmt does:\n{difference}"));
+            bail!("{file} is not formatted as gofmt does:\n{difference}");
         }
         run(go::command().args(["vet", file]).current_dir(root()))?;
     }

@@ -1,5 +1,6 @@
 //! Helpers for running external commands.
 
+use anyhow::{Context, Result, anyhow, bail};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -11,34 +12,31 @@ pub(crate) fn root() -> PathBuf {
 }
 
 /// Echoes and runs `command` with inherited output. Fails on a nonzero exit status.
-pub(crate) fn run(command: &mut Command) -> Result<(), String> {
+pub(crate) fn run(command: &mut Command) -> Result<()> {
     let command_line = format_command(command);
     eprintln!("xtask: {command_line}");
-    match command.status() {
-        Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(format!("`{command_line}` failed ({status})")),
-        Err(error) => Err(format!("cannot run `{command_line}`: {error}")),
+    let status = command.status().with_context(|| format!("cannot run `{command_line}`"))?;
+    if !status.success() {
+        bail!("`{command_line}` failed ({status})");
     }
+    Ok(())
 }
 
 /// Runs `command` silently. On failure, the error includes its stderr.
-pub(crate) fn run_quiet(command: &mut Command) -> Result<(), String> {
+pub(crate) fn run_quiet(command: &mut Command) -> Result<()> {
     read(command).map(|_| ())
 }
 
 /// Runs `command` and returns its stdout.
-pub(crate) fn read(command: &mut Command) -> Result<String, String> {
+pub(crate) fn read(command: &mut Command) -> Result<String> {
     let command_line = format_command(command);
-    let output = command
-        .stdin(Stdio::null())
-        .stderr(Stdio::piped())
-        .output()
-        .map_err(|error| format!("cannot run `{command_line}`: {error}"))?;
+    let output =
+        command.stdin(Stdio::null()).stderr(Stdio::piped()).output().with_context(|| format!("cannot run `{command_line}`"))?;
     if !output.status.success() {
         let stderr = String::from_utf8_lossy(&output.stderr);
-        return Err(format!("`{command_line}` failed ({}): {}", output.status, stderr.trim()));
+        bail!("`{command_line}` failed ({}): {}", output.status, stderr.trim());
     }
-    String::from_utf8(output.stdout).map_err(|_| format!("the output of `{command_line}` is not valid UTF-8"))
+    String::from_utf8(output.stdout).map_err(|_| anyhow!("the output of `{command_line}` is not valid UTF-8"))
 }
 
 /// Returns whether `program` is on `PATH`.
@@ -61,22 +59,22 @@ pub(crate) fn is_root() -> bool {
 }
 
 /// Returns the output of `cargo metadata`.
-pub(crate) fn metadata() -> Result<Value, String> {
+pub(crate) fn metadata() -> Result<Value> {
     let args = ["--no-deps", "--format-version", "1"];
     let output = read(cargo("metadata").args(args).arg("--offline")).or_else(|_| read(cargo("metadata").args(args)))?;
-    serde_json::from_str(&output).map_err(|error| format!("cargo metadata: {error}"))
+    serde_json::from_str(&output).context("cargo metadata")
 }
 
-pub(crate) fn target_dir() -> Result<PathBuf, String> {
+pub(crate) fn target_dir() -> Result<PathBuf> {
     let metadata = metadata()?;
-    let dir = metadata["target_directory"].as_str().ok_or("cargo metadata has no target_directory")?;
+    let dir = metadata["target_directory"].as_str().context("cargo metadata has no target_directory")?;
     Ok(PathBuf::from(dir))
 }
 
 /// Returns the path of a workspace binary of the test build.
-pub(crate) fn built(program: &str) -> Result<PathBuf, String> {
+pub(crate) fn built(program: &str) -> Result<PathBuf> {
     let path = target_dir()?.join("debug").join(program);
-    if path.is_file() { Ok(path) } else { Err(format!("{} is missing: run the tests to build it", path.display())) }
+    if path.is_file() { Ok(path) } else { Err(anyhow!("{} is missing: run the tests to build it", path.display())) }
 }
 
 /// Returns a command for the invoking cargo, set to run in the workspace root.

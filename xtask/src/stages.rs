@@ -1,5 +1,6 @@
 //! Runs stages and reports their durations and results.
 
+use anyhow::{Result, anyhow};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
@@ -69,7 +70,7 @@ struct Stage {
     name: &'static str,
     /// `None` if the stage passed in an earlier run.
     duration: Option<Duration>,
-    result: Result<TestResults, String>,
+    result: Result<TestResults>,
 }
 
 impl Stages {
@@ -78,12 +79,12 @@ impl Stages {
     }
 
     /// A group that could not start.
-    pub(crate) fn failed(name: &'static str, error: String) -> Stages {
+    pub(crate) fn failed(name: &'static str, error: anyhow::Error) -> Stages {
         Stages { results: vec![Stage { name, duration: Some(Duration::ZERO), result: Err(error) }], passed_dir: None }
     }
 
     /// Runs a stage and records its result. A failure does not prevent later stages.
-    pub(crate) fn run<T: Into<TestResults>>(&mut self, name: &'static str, stage: impl FnOnce() -> Result<T, String>) {
+    pub(crate) fn run<T: Into<TestResults>>(&mut self, name: &'static str, stage: impl FnOnce() -> Result<T>) {
         self.run_group(name, || {
             let started = Instant::now();
             let result = stage().map(Into::into);
@@ -98,7 +99,8 @@ impl Stages {
             return self.results.push(Stage { name, duration: None, result: Ok(TestResults::default()) });
         }
         let group = group();
-        if let Some(marker) = marker.filter(|_| group.has_passed())
+        if let Some(marker) = marker
+            && group.has_passed()
             && let Err(error) = marker.parent().map_or(Ok(()), fs::create_dir_all).and_then(|()| fs::write(&marker, ""))
         {
             eprintln!("xtask: cannot write {}: {error}; the stage will run again", marker.display());
@@ -128,12 +130,13 @@ impl Stages {
     }
 
     /// Prints each stage's result and failures, then the test totals.
-    pub(crate) fn report(self) -> Result<(), String> {
+    pub(crate) fn report(self) -> Result<()> {
         let (mut passed, mut failed, mut stages) = (0, 0, Vec::new());
         let skipped = self.print_skips();
         println!();
         for Stage { name, duration, result } in self.results {
-            let (results, error) = result.map_or_else(|error| (TestResults::default(), Some(error)), |results| (results, None));
+            let error = result.as_ref().err().map(|error| format!("{error:#}"));
+            let results = result.unwrap_or_default();
             let succeeded = error.is_none() && results.failed.is_empty();
             let time = duration
                 .map_or("earlier run".to_owned(), |time| format!("{} min {:>2} s", time.as_secs() / 60, time.as_secs() % 60));
@@ -146,7 +149,7 @@ impl Stages {
             failed += results.failed.len();
         }
         println!("\n{passed} passed, {failed} failed, {skipped} skipped");
-        if stages.is_empty() { Ok(()) } else { Err(format!("failed: {}", stages.join(", "))) }
+        if stages.is_empty() { Ok(()) } else { Err(anyhow!("failed: {}", stages.join(", "))) }
     }
 }
 
@@ -162,7 +165,7 @@ mod tests {
             let mut stages = Stages::resumable(dir.clone());
             let failed_test = TestResults { failed: vec!["a".to_owned()], ..TestResults::default() };
             for (name, result) in
-                [("passes", Ok(TestResults::default())), ("error", Err(String::new())), ("test", Ok(failed_test))]
+                [("passes", Ok(TestResults::default())), ("error", Err(anyhow!("failed"))), ("test", Ok(failed_test))]
             {
                 stages.run(name, || {
                     ran.push(name);

@@ -2,13 +2,14 @@
 
 use crate::lint;
 use crate::shell::{cargo, read, root, run, run_quiet};
+use anyhow::{Result, anyhow};
 use std::path::PathBuf;
 use std::process::Command;
 
 const MANIFEST: &str = "tests/standalone/Cargo.toml";
 
 /// Builds the packages together, since they share most dependencies. Returns the output directory.
-pub(crate) fn build(names: &[&str]) -> Result<PathBuf, String> {
+pub(crate) fn build(names: &[&str]) -> Result<PathBuf> {
     // One crate generates code at build time.
     let protoc = read(standalone_cargo("run").args(["--package", "protoc-path"]))?;
     let mut build = standalone_cargo("build");
@@ -19,16 +20,16 @@ pub(crate) fn build(names: &[&str]) -> Result<PathBuf, String> {
 }
 
 /// Runs an optimized build, without Clippy, which changes the generated code.
-pub(crate) fn run_release(name: &str, arguments: &[String]) -> Result<(), String> {
+pub(crate) fn run_release(name: &str, arguments: &[String]) -> Result<()> {
     run(standalone_cargo("run").args(["--release", "--package", name, "--"]).args(arguments))
 }
 
 /// The lock file includes `raft-node`'s dependencies, so a change in the root workspace can make it stale.
-pub(crate) fn check_lock_file() -> Result<(), String> {
-    run_quiet(standalone_cargo("update").arg("--workspace")).map_err(|error| format!("{error}; run `cargo xtask fix`"))
+pub(crate) fn check_lock_file() -> Result<()> {
+    run_quiet(standalone_cargo("update").arg("--workspace")).map_err(|error| anyhow!("{error:#}; run `cargo xtask fix`"))
 }
 
-pub(crate) fn update_lock_file() -> Result<(), String> {
+pub(crate) fn update_lock_file() -> Result<()> {
     run(cargo("update").args(["--workspace", "--manifest-path", MANIFEST]))
 }
 

@@ -7,6 +7,7 @@ use crate::{
     compiler, deny, dist, explore, lint, messages, mutants, node_project, peers, release_config, script_lint, sim, standalone,
     tidy,
 };
+use anyhow::{Context, Result, anyhow, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -64,7 +65,7 @@ pub(crate) const DISK_TOOLS: &[(&str, &str)] =
 const SEARCH_DURATION: Duration = Duration::from_secs(120);
 
 /// Runs the README's tests, or those whose names contain one of `arguments`, or the pre-merge checks that a flag selects.
-pub(crate) fn test(arguments: &[String]) -> Result<(), String> {
+pub(crate) fn test(arguments: &[String]) -> Result<()> {
     install_compiler()?;
     match arguments {
         [] => {
@@ -83,12 +84,12 @@ pub(crate) fn test(arguments: &[String]) -> Result<(), String> {
     }
 }
 
-fn named_tests(names: &[String]) -> Result<(), String> {
+fn named_tests(names: &[String]) -> Result<()> {
     if let Some(flag) = names.iter().find(|name| name.starts_with('-')) {
-        return Err(format!(
+        bail!(
             "unexpected option {flag}: expected {ALL_FLAG} or {REMAINING_FLAG} alone, or test name filters; use `cargo test` for \
              other options"
-        ));
+        );
     }
 
     let mut stages = Stages::default();
@@ -105,7 +106,7 @@ fn named_tests(names: &[String]) -> Result<(), String> {
 }
 
 /// Builds the binary and all tests through Clippy, so that the build also lints.
-pub(crate) fn build() -> Result<(), String> {
+pub(crate) fn build() -> Result<()> {
     run(cargo("test").args(["--workspace", "--all-targets", "--no-run"]).envs(lint::clippy_env()?))
 }
 
@@ -126,7 +127,7 @@ fn quick_tests(compiler: compiler::Environment, drops_privileges: bool) -> Stage
         let results = run.run(&ALL_TESTS, &filter)?;
         let skipped: String = results.skipped.keys().map(|name| format!("{name}\n")).collect();
         let path = skipped_tests_path()?;
-        fs::write(&path, skipped).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        fs::write(&path, skipped).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(results)
     });
     stages.run("quick start", || run.run(&PROCESSES, &[QUICK_START]));
@@ -179,7 +180,7 @@ fn remaining_checks(is_complete: bool) -> Stages {
     std::thread::scope(|scope| {
         let originals = scope.spawn(peers::fetch);
         stages.run("lint and build tests", build);
-        stages.run("fetch test dependencies", || originals.join().unwrap_or_else(|_| Err("thread panicked".to_owned())));
+        stages.run("fetch test dependencies", || originals.join().unwrap_or_else(|_| Err(anyhow!("thread panicked"))));
     });
 
     let mut run =
@@ -188,7 +189,7 @@ fn remaining_checks(is_complete: bool) -> Stages {
     std::thread::scope(|scope| {
         let background = scope.spawn(|| background_checks(&run, is_complete));
         stages.run("remaining tests", || run.run(&ALL_TESTS, &filter));
-        stages.append(background.join().unwrap_or_else(|_| Stages::failed("background stages", "thread panicked".to_owned())));
+        stages.append(background.join().unwrap_or_else(|_| Stages::failed("background stages", anyhow!("thread panicked"))));
     });
 
     // Last, because its optimized build would starve the tests' clusters.
@@ -213,13 +214,13 @@ fn background_checks(run: &TestRun, is_complete: bool) -> Stages {
     stages
 }
 
-fn read_skipped_tests() -> Result<String, String> {
+fn read_skipped_tests() -> Result<String> {
     let path = skipped_tests_path()?;
-    fs::read_to_string(&path).map_err(|error| format!("cannot read {}: {error}; run `cargo xtask test` first", path.display()))
+    fs::read_to_string(&path).map_err(|error| anyhow!("cannot read {}: {error}; run `cargo xtask test` first", path.display()))
 }
 
 /// The file with the names of the tests that [`quick_tests`] has skipped, one per line.
-fn skipped_tests_path() -> Result<PathBuf, String> {
+fn skipped_tests_path() -> Result<PathBuf> {
     Ok(built("xtask")?.with_file_name("skipped-tests"))
 }
 
@@ -229,20 +230,20 @@ fn default_effort() -> Vec<(&'static str, &'static str)> {
 }
 
 /// The allocator and OpenSSL are written in C, and OpenSSL's build needs make and Perl. They are installed only in CI.
-fn install_compiler() -> Result<(), String> {
+fn install_compiler() -> Result<()> {
     // Debian's perl-base lacks the modules.
     let has_perl = Command::new("perl").args(["-MFindBin", "-MIPC::Cmd", "-e1"]).output().is_ok_and(|perl| perl.status.success());
     if (exists("cc") || exists("gcc") || exists("clang")) && exists("make") && has_perl {
         return Ok(());
     }
     if !may_install() {
-        return Err("a C compiler, make and Perl are needed (package build-essential); nothing was installed".to_owned());
+        bail!("a C compiler, make and Perl are needed (package build-essential); nothing was installed");
     }
     install(&["gcc", "libc6-dev", "make", "perl"])
 }
 
 /// Installs the missing programs in CI. Elsewhere, returns an error that names their packages.
-pub(crate) fn install_tools(tools: &[(&str, &str)]) -> Result<(), String> {
+pub(crate) fn install_tools(tools: &[(&str, &str)]) -> Result<()> {
     let is_installed = |tool: &str| exists(tool) || ["/usr/sbin", "/sbin"].iter().any(|sbin| Path::new(sbin).join(tool).exists());
     let missing: Vec<&str> = tools.iter().filter(|(tool, _)| !is_installed(tool)).map(|(_, package)| *package).collect();
     if missing.is_empty() {
@@ -251,7 +252,7 @@ pub(crate) fn install_tools(tools: &[(&str, &str)]) -> Result<(), String> {
     if may_install() {
         install(&missing)
     } else {
-        Err(format!("programs are missing: install the packages {}", missing.join(" ")))
+        Err(anyhow!("programs are missing: install the packages {}", missing.join(" ")))
     }
 }
 
@@ -259,10 +260,10 @@ fn may_install() -> bool {
     is_ci() && is_root() && exists("apt-get")
 }
 
-fn install(packages: &[&str]) -> Result<(), String> {
+fn install(packages: &[&str]) -> Result<()> {
     // One unreachable source fails the update, but need not fail the installation.
     if let Err(error) = run(Command::new("apt-get").args(["-qq", "update"])) {
-        eprintln!("xtask: {error}");
+        eprintln!("xtask: {error:#}");
     }
     let options = ["-qq", "--yes", "--no-install-recommends", "-o", "DPkg::Lock::Timeout=300", "install"];
     run(Command::new("apt-get").args(options).args(packages).env("DEBIAN_FRONTEND", "noninteractive"))

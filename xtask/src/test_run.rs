@@ -4,6 +4,7 @@ use crate::compiler::Environment;
 use crate::lint;
 use crate::shell::{cargo, format_command, root, run};
 use crate::stages::TestResults;
+use anyhow::{Context, Result, anyhow};
 use std::fs::{self, File, Permissions};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{BufRead, BufReader};
@@ -27,7 +28,7 @@ pub(crate) struct TestRun<'a> {
 }
 
 /// Runs tests of the linted build. None may be skipped.
-pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str, &str)]) -> Result<TestResults, String> {
+pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str, &str)]) -> Result<TestResults> {
     TestRun { compiler: lint::clippy_env()?, variables: [variables, &[REQUIRED]].concat(), drops_privileges: false }
         .run(selection, filter)
 }
@@ -35,7 +36,7 @@ pub(crate) fn cargo_test(selection: &[&str], filter: &[&str], variables: &[(&str
 impl TestRun<'_> {
     /// Runs tests, streams their output and counts the results. `selection` is passed to cargo and `filter` to the test binaries.
     /// Returns an error only if the tests could not run.
-    pub(crate) fn run(&self, selection: &[&str], filter: &[&str]) -> Result<TestResults, String> {
+    pub(crate) fn run(&self, selection: &[&str], filter: &[&str]) -> Result<TestResults> {
         if selection.contains(&"--tests") || selection.contains(&"processes") {
             // The process tests run this example. Given a selection, `cargo test` builds an example only as a test.
             run(cargo("build").args(selection).args(["--profile=test", "--example=key_value"]).envs(self.compiler.clone()))?;
@@ -57,22 +58,22 @@ impl TestRun<'_> {
         // libtest has no result for a test that finds out that it cannot run. Such a test passes, and adds a line to this file.
         let dir = if self.drops_privileges { "/tmp".into() } else { std::env::temp_dir() };
         let skips = dir.join(format!("quorate-skips-{:x}", RandomState::new().hash_one(())));
-        let io_error = |error| format!("cannot use {}: {error}", skips.display());
+        let context = || format!("cannot use {}", skips.display());
         let mode = Permissions::from_mode(if self.drops_privileges { 0o622 } else { 0o600 });
-        File::create_new(&skips).and_then(|file| file.set_permissions(mode)).map_err(io_error)?;
+        File::create_new(&skips).and_then(|file| file.set_permissions(mode)).with_context(context)?;
 
         let results = stream(command.env("QUORATE_TEST_SKIPS", &skips));
-        let skipped = fs::read_to_string(&skips).map_err(io_error)?;
-        fs::remove_file(&skips).map_err(io_error)?;
+        let skipped = fs::read_to_string(&skips).with_context(context)?;
+        fs::remove_file(&skips).with_context(context)?;
         results.map(|results| results.with_skips(&skipped))
     }
 }
 
-fn stream(command: &mut Command) -> Result<TestResults, String> {
+fn stream(command: &mut Command) -> Result<TestResults> {
     let command_line = format_command(command);
     eprintln!("xtask: {command_line}");
-    let run_error = |error| format!("cannot run `{command_line}`: {error}");
-    let mut child = command.stdout(Stdio::piped()).spawn().map_err(run_error)?;
+    let context = || format!("cannot run `{command_line}`");
+    let mut child = command.stdout(Stdio::piped()).spawn().with_context(context)?;
     let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
     let (line_tx, lines) = mpsc::channel();
     std::thread::spawn(move || output.split(b'\n').map_while(Result::ok).try_for_each(|line| line_tx.send(line)));
@@ -94,17 +95,17 @@ fn stream(command: &mut Command) -> Result<TestResults, String> {
             }
             // A process leaked by a failed test may hold the pipe open forever.
             Err(mpsc::RecvTimeoutError::Timeout) => {
-                if let Some(status) = child.try_wait().map_err(run_error)? {
+                if let Some(status) = child.try_wait().with_context(context)? {
                     break status;
                 }
             }
-            Err(mpsc::RecvTimeoutError::Disconnected) => break child.wait().map_err(run_error)?,
+            Err(mpsc::RecvTimeoutError::Disconnected) => break child.wait().with_context(context)?,
         }
     };
     print!("{failures}");
     match (status.success(), results.passed, results.failed.len()) {
-        (true, 0, 0) => Err(format!("`{command_line}` ran no tests")),
-        (false, _, 0) => Err(format!("`{command_line}` failed ({status})")),
+        (true, 0, 0) => Err(anyhow!("`{command_line}` ran no tests")),
+        (false, _, 0) => Err(anyhow!("`{command_line}` failed ({status})")),
         _ => Ok(results),
     }
 }

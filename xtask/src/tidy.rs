@@ -6,8 +6,10 @@ mod layers;
 mod links;
 mod reference;
 
+use anyhow::{Result, anyhow};
+
 /// Runs all checks and reports every violation.
-pub(crate) fn tidy() -> Result<(), String> {
+pub(crate) fn tidy() -> Result<()> {
     let mut errors = Vec::new();
     layers::check(&mut errors)?;
     cycles::check(&mut errors)?;
@@ -18,5 +20,5 @@ pub(crate) fn tidy() -> Result<(), String> {
         println!("tidy: no problems found");
         return Ok(());
     }
-    Err(format!("tidy:\n  {}", errors.join("\n  ")))
+    Err(anyhow!("tidy:\n  {}", errors.join("\n  ")))
 }

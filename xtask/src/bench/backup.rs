@@ -7,8 +7,8 @@ mod cluster;
 use super::server::Product;
 use super::{ROUNDS, median};
 use crate::shell::read;
+use anyhow::{Context, Result, anyhow, bail};
 use cluster::{Cluster, Site};
-use std::error::Error;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -23,8 +23,6 @@ const CALIBRATION_WRITES: u64 = 100_000;
 const WARM_UP_WRITES: u64 = 10_000;
 const MEMORY_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 
-type Result<T, E = Box<dyn Error>> = std::result::Result<T, E>;
-
 struct Options {
     binary: Option<PathBuf>,
     /// The number of runs with and without a backup, and the approximate duration of each.
@@ -37,13 +35,13 @@ struct Options {
     writes: u64,
 }
 
-pub(super) fn measure(arguments: &[String]) -> Result<(), String> {
+pub(super) fn measure(arguments: &[String]) -> Result<()> {
     let options = parse(arguments)?;
     let program = options.binary.clone().map_or_else(crate::dist::binary, Ok)?;
     let column = |product: Product| {
         let dir = std::env::temp_dir().join(format!("quorate-backup-{}-{}", product.name(), std::process::id()));
         let site = Site { program: &program, product, dir };
-        measure_product(&site, &options).map_err(|error| format!("{error}; the data and logs are in {}", site.dir.display()))
+        measure_product(&site, &options).map_err(|error| anyhow!("{error:#}; the data and logs are in {}", site.dir.display()))
     };
     let etcd = column(Product::Etcd)?;
     let zookeeper = column(Product::ZooKeeper)?;
@@ -61,7 +59,7 @@ pub(super) fn measure(arguments: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-fn parse(arguments: &[String]) -> Result<Options, String> {
+fn parse(arguments: &[String]) -> Result<Options> {
     let mut options = if arguments.iter().any(|argument| argument == "--quick") {
         Options { binary: None, pairs: 1, seconds: 2, restores: 1, megabytes: 20, writes: 10_000 }
     } else {
@@ -72,16 +70,16 @@ fn parse(arguments: &[String]) -> Result<Options, String> {
     while let Some(flag) = arguments.next() {
         let value = arguments.next().unwrap_or_default();
         let number = value.parse::<u64>().ok().filter(|number| *number > 0);
-        let number = number.ok_or_else(|| format!("invalid {flag} {value:?}: expected a positive integer"));
+        let number = number.with_context(|| format!("invalid {flag} {value:?}: expected a positive integer"));
         match flag {
             "--binary" => {
-                options.binary = Some(fs::canonicalize(value).map_err(|error| format!("cannot use --binary {value}: {error}"))?);
+                options.binary = Some(fs::canonicalize(value).with_context(|| format!("cannot use --binary {value}"))?);
             }
             "--pairs" => options.pairs = number?,
             "--seconds" => options.seconds = number?,
             "--megabytes" => options.megabytes = number?,
             "--writes" => options.writes = number?,
-            _ => return Err(format!("unknown option {flag:?}; expected {USAGE}")),
+            _ => bail!("unknown option {flag:?}; expected {USAGE}"),
         }
     }
     Ok(options)
@@ -112,7 +110,7 @@ struct RestoreCost {
 fn measure_restore(site: &Site<'_>, options: &Options) -> Result<RestoreCost> {
     let written_bytes = fill_archive(site, options)?;
     let usage = read(Command::new("du").args(["--summarize", "--bytes"]).arg(site.archive()))?;
-    let archive_bytes = first_number(&usage).ok_or("du printed no size")?;
+    let archive_bytes = first_number(&usage).context("du printed no size")?;
 
     let (duration, memory_bytes) = restore(site)?;
     fs::remove_dir_all(&site.dir)?;
@@ -187,7 +185,7 @@ fn restore(site: &Site<'_>) -> Result<(Duration, u64)> {
         thread::sleep(MEMORY_SAMPLE_INTERVAL);
     }
 
-    if child.wait()?.success() { Ok((start.elapsed(), peak_kibibytes * 1024)) } else { Err("the restore failed".into()) }
+    if child.wait()?.success() { Ok((start.elapsed(), peak_kibibytes * 1024)) } else { Err(anyhow!("the restore failed")) }
 }
 
 fn first_number(text: &str) -> Option<u64> {

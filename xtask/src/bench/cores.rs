@@ -10,6 +10,7 @@ use super::saved::SavedRuns;
 use super::server::{Product, Server, etcd_flags, free_addresses};
 use super::{ROUNDS, build_footer, median, write};
 use crate::shell::root;
+use anyhow::{Context, Result};
 use replay::{ReplayedConnection, replay};
 use socket::{KEY_STORE, connect, create_certificate};
 use std::fmt::Write as _;
@@ -88,7 +89,7 @@ struct ThreadUsage {
     sleeps: f64,
 }
 
-pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<(), String> {
+pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<()> {
     let total_cores = std::thread::available_parallelism().map_or(1, usize::from);
     let placement_for = |cores| Placement { servers: 1, cores, threads: cores, is_shared: cores == total_cores };
     let mut rows: Vec<Placement> =
@@ -112,9 +113,9 @@ pub(super) fn measure(program: &Path, saved: &SavedRuns) -> Result<(), String> {
             for (row, (&placement, rounds)) in rows.iter().zip(&mut measured).enumerate() {
                 let values = saved.get_or_measure((title, total_cores, row, round), || {
                     let round = run(program, product, has_tls, placement, total_cores);
-                    round.map(Round::into_values).map_err(|error| format!("cannot measure {title}: {error}"))
+                    round.map(Round::into_values).with_context(|| format!("cannot measure {title}"))
                 })?;
-                rounds.push(Round::from_values(&values).ok_or("a saved run is invalid; delete target/bench-runs")?);
+                rounds.push(Round::from_values(&values).context("a saved run is invalid; delete target/bench-runs")?);
             }
         }
         for (&Placement { servers, cores, threads, is_shared }, rounds) in rows.iter().zip(&measured) {

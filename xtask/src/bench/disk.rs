@@ -2,6 +2,7 @@
 
 use super::page::{Page, round};
 use super::{Better, Metric, QUORATE_ARGS, ROUNDS, Round, etcd, median, zookeeper};
+use anyhow::Result;
 use std::path::Path;
 
 const METRICS: [Metric; 2] = [
@@ -26,7 +27,7 @@ const INTRO: &str = "# Benchmarks on a cloud disk\n\n\
     |---|---|---:|---:|---:|---:|---:|---:|\n";
 
 /// Returns the text of the page.
-pub(super) fn measure(program: &Path) -> Result<String, String> {
+pub(super) fn measure(program: &Path) -> Result<String> {
     let mut text = INTRO.to_owned();
     for (page, arguments) in WORKLOADS {
         let baseline = (page.baseline)()?;
@@ -35,7 +36,7 @@ pub(super) fn measure(program: &Path) -> Result<String, String> {
 
         eprintln!("xtask: {} {arguments}", page.name);
         let rounds = (0..ROUNDS).map(|_| Ok(Round { theirs: run(&baseline.args())?, ours: run(&QUORATE_ARGS)? }));
-        let rounds = rounds.collect::<Result<Vec<_>, String>>()?;
+        let rounds = rounds.collect::<Result<Vec<_>>>()?;
         text += &format!("| `{} {arguments}` | {} | {} |\n", page.name, baseline.name, cells(&rounds));
     }
 

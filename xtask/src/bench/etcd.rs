@@ -4,6 +4,7 @@ use super::page::Page;
 use super::{Baseline, Better, Metric, Workload, workload};
 use crate::peers::peer_dir;
 use crate::shell::read;
+use anyhow::{Context, Result, anyhow};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -75,17 +76,17 @@ pub(super) const PAGE: Page = Page {
 };
 
 /// Returns the Go etcd that `QUORATE_GO_ETCD` names, or else the packaged one.
-pub(super) fn baseline() -> Result<Baseline, String> {
+pub(super) fn baseline() -> Result<Baseline> {
     let binary = std::env::var_os("QUORATE_GO_ETCD").map_or_else(|| peer_dir("etcd-3.5.16").join("etcd"), PathBuf::from);
     identify(&binary).map_err(|error| {
-        format!("cannot use {} as the baseline: {error}; set QUORATE_GO_ETCD to a Go etcd binary", binary.display())
+        anyhow!("cannot use {} as the baseline: {error:#}; set QUORATE_GO_ETCD to a Go etcd binary", binary.display())
     })
 }
 
-fn identify(binary: &Path) -> Result<Baseline, String> {
-    let binary = std::fs::canonicalize(binary).map_err(|error| error.to_string())?;
+fn identify(binary: &Path) -> Result<Baseline> {
+    let binary = std::fs::canonicalize(binary)?;
     let output = read(Command::new(&binary).arg("--version"))?;
-    let name = display_name(&output).ok_or("its --version reports no etcd version")?;
+    let name = display_name(&output).context("its --version reports no etcd version")?;
     Ok(Baseline { name, args: ["--peer", "go", "--binary", &binary.display().to_string()].map(str::to_owned).into() })
 }
 

@@ -2,12 +2,13 @@
 
 use super::floor::Floor;
 use super::{Baseline, Better, Comparison, ROUNDS, Round, Workload, chart, machine, median};
+use anyhow::Result;
 
 /// A benchmark page and its workloads.
 pub(super) struct Page {
     /// The `quorate bench` subcommand, also used in file names.
     pub(super) name: &'static str,
-    pub(super) baseline: fn() -> Result<Baseline, String>,
+    pub(super) baseline: fn() -> Result<Baseline>,
     /// Arguments passed to every workload.
     pub(super) extra_args: &'static [&'static str],
     pub(super) workloads: &'static [Workload],

@@ -2,6 +2,7 @@
 
 use super::{Release, copy, dist_dir, docs, empty_dir};
 use crate::shell::run;
+use anyhow::{Context, Result};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -27,12 +28,12 @@ const DOCUMENTS: [&str; 11] = [
 ];
 
 /// Stages the archive's contents, except for third-party licenses and the SBOM.
-pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf, String> {
+pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf> {
     let content = empty_dir("archive")?.join(release.directory());
     super::create_dir(&content)?;
     copy(binary, &content.join("quorate"))?;
     for name in LINKS {
-        symlink("quorate", content.join(name)).map_err(|error| format!("cannot link {name}: {error}"))?;
+        symlink("quorate", content.join(name)).with_context(|| format!("cannot link {name}"))?;
     }
     docs::write_man_and_completions(release, &content)?;
     // The links in docs/prometheus point into the Helm chart.
@@ -42,19 +43,19 @@ pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf, String>
 }
 
 /// Writes the systemd units for a binary installed in `bin_dir`.
-pub(super) fn write_units(release: &Release, content: &Path, bin_dir: &str) -> Result<(), String> {
+pub(super) fn write_units(release: &Release, content: &Path, bin_dir: &str) -> Result<()> {
     let (from, to) = (release.tree.join("packaging/systemd"), content.join("systemd"));
     super::create_dir(&to)?;
     for name in ["etcd.service", "zookeeper.service"] {
-        let text = fs::read_to_string(from.join(name)).map_err(|error| format!("cannot read {name}: {error}"))?;
-        fs::write(to.join(name), text.replace("/usr/bin", bin_dir)).map_err(|error| format!("cannot write {name}: {error}"))?;
+        let text = fs::read_to_string(from.join(name)).with_context(|| format!("cannot read {name}"))?;
+        fs::write(to.join(name), text.replace("/usr/bin", bin_dir)).with_context(|| format!("cannot write {name}"))?;
     }
     Ok(())
 }
 
 /// Writes a reproducible archive: sorted by name, owned by root, with the commit's timestamp.
-pub(super) fn pack(release: &Release, content: &Path) -> Result<(), String> {
-    let parent = content.parent().ok_or("cannot archive the root directory")?;
+pub(super) fn pack(release: &Release, content: &Path) -> Result<()> {
+    let parent = content.parent().context("cannot archive the root directory")?;
     let archive = dist_dir().join(release.archive());
     let mut tar = Command::new("tar");
     tar.args(["--create", "--sort=name", "--format=ustar", "--owner=root:0", "--group=root:0", "--mode=u+rw,go=rX"]);

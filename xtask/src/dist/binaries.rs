@@ -2,13 +2,14 @@
 
 use super::{Release, copy, empty_dir, glibc, layout, product, training, work_dir};
 use crate::shell::{read, root};
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Returns the binary, and builds it unless this commit has one. A given `profile` always causes a build. The host's binary has
 /// its profile beside it. The other architecture has none, because training under an emulator would take hours.
-pub(super) fn binary(release: &Release, profile: Option<&Path>) -> Result<PathBuf, String> {
+pub(super) fn binary(release: &Release, profile: Option<&Path>) -> Result<PathBuf> {
     let name = format!("binary-{}", release.architecture.name());
     let dir = work_dir().join(&name);
     let compiler = read(Command::new("rustc").arg("--version").current_dir(root()))?;
@@ -32,6 +33,6 @@ pub(super) fn binary(release: &Release, profile: Option<&Path>) -> Result<PathBu
         copy(&profile, &dir)?;
         copy(&layout::script_path(&profile), &dir)?;
     }
-    fs::write(&inputs_file, inputs).map_err(|error| format!("cannot write {}: {error}", inputs_file.display()))?;
+    fs::write(&inputs_file, inputs).with_context(|| format!("cannot write {}", inputs_file.display()))?;
     Ok(dir.join("quorate"))
 }

@@ -3,6 +3,7 @@
 use super::{Release, create_dir, tools};
 use crate::peers::qemu;
 use crate::shell::{cargo, read, run, run_quiet};
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -11,7 +12,7 @@ use std::process::Command;
 const COMPLETIONS: [(&str, &str); 3] = [("bash", "quorate"), ("zsh", "_quorate"), ("fish", "quorate.fish")];
 
 /// Runs the binary to generate man pages and shell completions.
-pub(super) fn write_man_and_completions(release: &Release, content: &Path) -> Result<(), String> {
+pub(super) fn write_man_and_completions(release: &Release, content: &Path) -> Result<()> {
     let quorate = || qemu::command(release.architecture, &content.join("quorate"));
     create_dir(&content.join("man"))?;
     run_quiet(quorate()?.arg("manual").arg(content.join("man")))?;
@@ -20,13 +21,13 @@ pub(super) fn write_man_and_completions(release: &Release, content: &Path) -> Re
         create_dir(&dir)?;
         let script = read(quorate()?.args(["completion", shell]))?;
         let path = dir.join(name);
-        fs::write(&path, script).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        fs::write(&path, script).with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
 }
 
 /// Writes the license texts and the CycloneDX SBOM of the linked libraries.
-pub(super) fn write_licenses_and_sbom(release: &Release, content: &Path) -> Result<(), String> {
+pub(super) fn write_licenses_and_sbom(release: &Release, content: &Path) -> Result<()> {
     // cargo-about inspects the crates of all platforms, but the build fetched only the host's.
     run(cargo("fetch").arg("--locked").current_dir(&release.tree))?;
     let mut about = Command::new(tools::ABOUT.path()?);
@@ -43,8 +44,8 @@ pub(super) fn write_licenses_and_sbom(release: &Release, content: &Path) -> Resu
     run(cyclonedx.env("SOURCE_DATE_EPOCH", &release.time).current_dir(&release.tree))?;
     // cargo-cyclonedx writes next to each manifest and embeds the source path.
     let generated = release.tree.join("crates/quorate/list.json");
-    let text = fs::read_to_string(&generated).map_err(|error| format!("cannot read {}: {error}", generated.display()))?;
+    let text = fs::read_to_string(&generated).with_context(|| format!("cannot read {}", generated.display()))?;
     let source_path = release.tree.display().to_string();
     let path = content.join("quorate.cdx.json");
-    fs::write(&path, text.replace(&source_path, "/quorate")).map_err(|error| format!("cannot write {}: {error}", path.display()))
+    fs::write(&path, text.replace(&source_path, "/quorate")).with_context(|| format!("cannot write {}", path.display()))
 }

@@ -1,6 +1,7 @@
 //! The minimum glibc version of the released binary.
 
 use crate::shell::read;
+use anyhow::{Context, Result, bail};
 use std::path::Path;
 use std::process::Command;
 
@@ -8,19 +9,19 @@ use std::process::Command;
 pub(super) const GLIBC_MIN: &str = "2.17";
 
 /// Fails if the binary requires a newer glibc.
-pub(super) fn check(binary: &Path) -> Result<(), String> {
+pub(super) fn check(binary: &Path) -> Result<()> {
     let required_version = required_version(binary)?;
     if parse_version(&required_version) > parse_version(GLIBC_MIN) {
-        return Err(format!("{} requires glibc {required_version}, but must run on {GLIBC_MIN}", binary.display()));
+        bail!("{} requires glibc {required_version}, but must run on {GLIBC_MIN}", binary.display());
     }
     eprintln!("xtask: the binary requires glibc {required_version}");
     Ok(())
 }
 
 /// Returns the minimum glibc version that `binary` requires.
-pub(super) fn required_version(binary: &Path) -> Result<String, String> {
+pub(super) fn required_version(binary: &Path) -> Result<String> {
     let table = read(Command::new("readelf").args(["--version-info", "--wide"]).arg(binary).env("LC_ALL", "C"))?;
-    let (major, minor) = newest(&table).ok_or_else(|| format!("{} references no glibc version", binary.display()))?;
+    let (major, minor) = newest(&table).with_context(|| format!("{} references no glibc version", binary.display()))?;
     Ok(format!("{major}.{minor}"))
 }
 

@@ -8,6 +8,7 @@ use super::{Release, archive, copy, dist_dir, empty_dir, package};
 use crate::peers;
 use crate::release::Architecture;
 use crate::shell::{is_ci, is_root, root, run};
+use anyhow::{Context, Result, anyhow, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -45,7 +46,7 @@ exec chroot . sh /trial/trial.sh "$@"
 const SUITES: [&str; 2] = ["bookworm", "trixie"];
 
 /// Tests a package built from `binary`, on an overlay of the host.
-pub(super) fn check_test_package(release: &Release, binary: &Path) -> Result<(), String> {
+pub(super) fn check_test_package(release: &Release, binary: &Path) -> Result<()> {
     if !is_root() && !is_ci() {
         eprintln!("xtask: skipped the package installation test: it requires root");
         return Ok(());
@@ -57,17 +58,17 @@ pub(super) fn check_test_package(release: &Release, binary: &Path) -> Result<(),
 }
 
 /// Tests the release package on each of [`SUITES`].
-pub(super) fn release(release: &Release) -> Result<(), String> {
+pub(super) fn release(release: &Release) -> Result<()> {
     let package = dist_dir().join(release.package());
     if !package.is_file() {
-        return Err(format!("{} is missing: run `cargo xtask dist` first", package.display()));
+        bail!("{} is missing: run `cargo xtask dist` first", package.display());
     }
     let test_dir = prepare(&package)?;
     SUITES.iter().try_for_each(|suite| run_in_sandbox(&bootstrap_debian(suite)?, &test_dir, "apt"))
 }
 
 /// Populates the directory that is mounted at `/trial`.
-fn prepare(package: &Path) -> Result<PathBuf, String> {
+fn prepare(package: &Path) -> Result<PathBuf> {
     let test_dir = empty_dir("trial")?;
     copy(package, &test_dir.join("quorate.deb"))?;
     copy(&root().join("packaging/trial.sh"), &test_dir)?;
@@ -77,13 +78,13 @@ fn prepare(package: &Path) -> Result<PathBuf, String> {
     Ok(test_dir)
 }
 
-fn run_in_sandbox(base: &Path, test_dir: &Path, installer: &str) -> Result<(), String> {
+fn run_in_sandbox(base: &Path, test_dir: &Path, installer: &str) -> Result<()> {
     let mut sandbox = Command::new("unshare");
     sandbox.args(["--mount", "--net", "--pid", "--uts", "--fork", "--kill-child", "--propagation", "private"]);
     sandbox.args(["sh", "-c", SANDBOX_SCRIPT, "sh"]).arg(base).arg(empty_dir("layer")?).arg(test_dir).arg(installer);
     let log = super::work_dir().join("trial.log");
-    let output = fs::File::create(&log).map_err(|error| format!("cannot create {}: {error}", log.display()))?;
-    let errors = output.try_clone().map_err(|error| error.to_string())?;
+    let output = fs::File::create(&log).with_context(|| format!("cannot create {}", log.display()))?;
+    let errors = output.try_clone()?;
     eprintln!(
         "xtask: testing the replacement of Debian's packages on an overlay of {}; see {} for details",
         base.display(),
@@ -94,7 +95,7 @@ fn run_in_sandbox(base: &Path, test_dir: &Path, installer: &str) -> Result<(), S
         let text = String::from_utf8_lossy(&text);
         let failed = text.lines().skip_while(|line| !line.starts_with("FAILED")).take(60).collect::<Vec<_>>();
         let last = text.lines().last().unwrap_or_default();
-        format!(
+        anyhow!(
             "the package test failed on an overlay of {}: {}",
             base.display(),
             if failed.is_empty() { last.to_owned() } else { failed.join("\n") }
@@ -103,7 +104,7 @@ fn run_in_sandbox(base: &Path, test_dir: &Path, installer: &str) -> Result<(), S
 }
 
 /// Bootstraps a Debian root with etcd and ZooKeeper installed.
-fn bootstrap_debian(suite: &str) -> Result<PathBuf, String> {
+fn bootstrap_debian(suite: &str) -> Result<PathBuf> {
     let rootfs = super::work_dir().join(suite);
     if !rootfs.join("usr/bin/etcd").exists() {
         let _ = fs::remove_dir_all(&rootfs);

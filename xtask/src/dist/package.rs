@@ -2,12 +2,13 @@
 
 use super::{Release, archive, copy, empty_dir, glibc};
 use crate::shell::{exists, is_ci, is_root, read, root, run};
+use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Packages the staged archive contents and places the result in `dir`.
-pub(super) fn pack(release: &Release, content: &Path, compression: &str, dir: &Path) -> Result<PathBuf, String> {
+pub(super) fn pack(release: &Release, content: &Path, compression: &str, dir: &Path) -> Result<PathBuf> {
     install_tools()?;
     let source = empty_dir("package")?.join("quorate");
     copy(content, &source)?;
@@ -20,31 +21,31 @@ pub(super) fn pack(release: &Release, content: &Path, compression: &str, dir: &P
     // Use the committer of the release commit as the maintainer.
     let committer = read(Command::new("git").args(["log", "-1", "--format=%cn <%ce>", &release.commit]).current_dir(root()))?;
     let maintainer = committer.trim();
-    let control = fs::read_to_string(source.join("debian/control")).map_err(|error| format!("cannot read control: {error}"))?;
+    let control = fs::read_to_string(source.join("debian/control")).context("cannot read control")?;
     let control = control.replacen("\n", &format!("\nMaintainer: {maintainer}\n"), 1);
     let depends = format!("\nDepends: libc6 (>= {}), ", glibc::required_version(&source.join("quorate"))?);
     let control = control.replacen("\nDepends: ", &depends, 1);
-    fs::write(source.join("debian/control"), control).map_err(|error| format!("cannot write control: {error}"))?;
+    fs::write(source.join("debian/control"), control).context("cannot write control")?;
     let changes =
         format!("quorate ({}) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- {maintainer}  {date}\n", release.version);
-    fs::write(source.join("debian/changelog"), changes).map_err(|error| format!("cannot write changelog: {error}"))?;
+    fs::write(source.join("debian/changelog"), changes).context("cannot write changelog")?;
     let mut build = Command::new("dpkg-buildpackage");
     build.args(["--build=binary", "--no-sign", "--no-pre-clean", "--no-check-builddeps"]).env("COMPRESSION", compression);
     build.args(["--host-arch", release.architecture.name()]);
     run(build.env("SOURCE_DATE_EPOCH", &release.time).env("LC_ALL", "C").current_dir(&source))?;
     let package = dir.join(release.package());
     let built = source.with_file_name(release.package());
-    fs::rename(&built, &package).map_err(|error| format!("cannot move {}: {error}", built.display()))?;
+    fs::rename(&built, &package).with_context(|| format!("cannot move {}", built.display()))?;
     Ok(package)
 }
 
 /// Installs debhelper in CI. Elsewhere, fails with instructions if it is missing.
-fn install_tools() -> Result<(), String> {
+fn install_tools() -> Result<()> {
     if exists("dh") && exists("dpkg-buildpackage") {
         return Ok(());
     }
     if !(is_ci() && is_root() && exists("apt-get")) {
-        return Err("cannot build the Debian package: install debhelper and dpkg-dev".to_owned());
+        bail!("cannot build the Debian package: install debhelper and dpkg-dev");
     }
     let packages = ["debhelper", "dpkg-dev"];
     run(Command::new("apt-get").args(["-qq", "update"]))?;

@@ -2,6 +2,7 @@
 
 use super::{Release, glibc, layout, tools};
 use crate::shell::{cargo, run, run_quiet};
+use anyhow::{Context, Result, anyhow};
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,7 +12,7 @@ use std::process::Command;
 const NO_VALUE_PROFILE: &str = "-Cllvm-args=-disable-vp";
 
 /// Builds the binary, with a `profile` of the same source if there is one, and returns its path.
-pub(super) fn build(release: &Release, profile: Option<&Path>) -> Result<PathBuf, String> {
+pub(super) fn build(release: &Release, profile: Option<&Path>) -> Result<PathBuf> {
     let target = release.architecture.target();
     let toolchain = tools::cross_toolchain(release.architecture)?;
     let mut path: Vec<PathBuf> = toolchain.iter().cloned().chain([tools::zig()?]).collect();
@@ -24,7 +25,7 @@ pub(super) fn build(release: &Release, profile: Option<&Path>) -> Result<PathBuf
     build.args(["--target", &format!("{target}.{}", glibc::GLIBC_MIN)]);
     // Restore cargo's default. cargo-zigbuild disables it, which would make symbol names differ from the instrumented build's.
     build.args(["--config", "target-applies-to-host=true"]);
-    build.env("PATH", env::join_paths(path).map_err(|error| error.to_string())?);
+    build.env("PATH", env::join_paths(path)?);
     // Zig turns this off, but OpenSSL needs it for the AVX-512 functions that it selects at run time.
     build.env("CFLAGS_x86_64_unknown_linux_gnu", "-mevex512");
     let Some(profile) = profile else { return compile(build, release, &[], "cross") };
@@ -39,10 +40,10 @@ pub(super) fn build(release: &Release, profile: Option<&Path>) -> Result<PathBuf
 
 /// Checks that the profile matches the build, because rustc silently ignores mismatched symbols. A crate's id is part of all its
 /// symbols and depends on the Rust version, the settings and its dependencies' ids, so checking one high-level crate is enough.
-fn check_profile_matches(profile: &Path, libraries: &Path) -> Result<(), String> {
+fn check_profile_matches(profile: &Path, libraries: &Path) -> Result<()> {
     let script = r#"id=$(grep -ao 'etcd_server\.[0-9a-f]*-cgu' "$1" | head -1); test -n "$id" && grep -qaF "$id" "$2"/libetcd_server-*.rlib"#;
     run_quiet(Command::new("sh").args(["-c", script, "sh"]).arg(profile).arg(libraries).env("LC_ALL", "C")).map_err(|_| {
-        format!(
+        anyhow!(
             "{} does not match this build; expected a profile made with the same Rust version and settings",
             profile.display()
         )
@@ -50,7 +51,7 @@ fn check_profile_matches(profile: &Path, libraries: &Path) -> Result<(), String>
 }
 
 /// Builds the instrumented binary. Zig cannot link it, which is fine because it runs only on the build host.
-pub(super) fn instrumented(release: &Release) -> Result<PathBuf, String> {
+pub(super) fn instrumented(release: &Release) -> Result<PathBuf> {
     let mut build = cargo("build");
     build.args(["--target", &release.architecture.target()]);
     // Relocation lets the counters live in a mapped file.
@@ -59,9 +60,9 @@ pub(super) fn instrumented(release: &Release) -> Result<PathBuf, String> {
 
 /// Compiles with the release settings. Both builds must use the same ones, because they affect the symbol names that key the
 /// profile.
-fn compile(mut build: Command, release: &Release, flags: &[&str], dir: &str) -> Result<PathBuf, String> {
+fn compile(mut build: Command, release: &Release, flags: &[&str], dir: &str) -> Result<PathBuf> {
     let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(PathBuf::from(env::var_os("HOME")?).join(".cargo")));
-    let home = home.ok_or("neither CARGO_HOME nor HOME is set")?;
+    let home = home.context("neither CARGO_HOME nor HOME is set")?;
     let host_paths = [(release.tree.clone(), "/quorate"), (home, "/cargo")];
     let remapped = host_paths.iter().map(|(from, to)| format!("--remap-path-prefix={}={to}", from.display()));
     let flags: Vec<String> = remapped.chain(flags.iter().map(ToString::to_string)).collect();

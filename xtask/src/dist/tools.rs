@@ -4,6 +4,7 @@
 use crate::peers::conda;
 use crate::release::Architecture;
 use crate::shell::{read, root, run, run_quiet};
+use anyhow::{Context, Result, anyhow};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -24,7 +25,7 @@ const ZIG: [&str; 2] = ["cargo-zigbuild==0.24.1", "ziglang==0.15.2"];
 
 impl Tool {
     /// Returns the tool's path, building it first if necessary.
-    pub(super) fn path(&self) -> Result<PathBuf, String> {
+    pub(super) fn path(&self) -> Result<PathBuf> {
         let path = tools_dir().join(self.version).join("bin").join(self.name);
         if !path.is_file() {
             let mut install = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
@@ -37,18 +38,18 @@ impl Tool {
 }
 
 /// Returns the virtualenv's `bin` directory, with `cargo-zigbuild` and a Python that can find Zig.
-pub(super) fn zig() -> Result<PathBuf, String> {
+pub(super) fn zig() -> Result<PathBuf> {
     let venv = tools_dir().join(ZIG.join("-").replace("==", "-"));
     if !venv.join("bin/cargo-zigbuild").is_file() {
         run_quiet(Command::new("python3").args(["-m", "venv"]).arg(&venv))
-            .map_err(|error| format!("Python 3 with the venv module (package python3-venv) is required: {error}"))?;
+            .context("Python 3 with the venv module (package python3-venv) is required")?;
         run(Command::new(venv.join("bin/pip")).args(["install", "--quiet"]).args(ZIG))?;
     }
     Ok(venv.join("bin"))
 }
 
 /// Returns the `bin` directory of a Rust toolchain for `architecture`, or `None` if the current one has its standard library.
-pub(super) fn cross_toolchain(architecture: Architecture) -> Result<Option<PathBuf>, String> {
+pub(super) fn cross_toolchain(architecture: Architecture) -> Result<Option<PathBuf>> {
     let target = architecture.target();
     let libraries = read(Command::new("rustc").args(["--print", "target-libdir", "--target", &target]).current_dir(root()))?;
     if Path::new(libraries.trim()).is_dir() {
@@ -56,21 +57,24 @@ pub(super) fn cross_toolchain(architecture: Architecture) -> Result<Option<PathB
     }
     conda::fetch_rust(&target)
         .map(Some)
-        .map_err(|error| format!("{error}\nAlternatively, run `rustup target add {target}`, or `cargo xtask dist --native`."))
+        .map_err(|error| anyhow!("{error:#}\nAlternatively, run `rustup target add {target}`, or `cargo xtask dist --native`."))
 }
 
 /// Finds `llvm-profdata` in the rustup toolchain or on `PATH`. The profile format changes between LLVM versions, so it must match
 /// rustc's.
-pub(super) fn llvm_profdata() -> Result<PathBuf, String> {
+pub(super) fn llvm_profdata() -> Result<PathBuf> {
     let rustc = |arguments: &[&str]| read(Command::new("rustc").args(arguments).current_dir(root()));
-    let required = llvm_version(&rustc(&["--version", "--verbose"])?).ok_or("cannot determine rustc's LLVM version")?;
+    let required = llvm_version(&rustc(&["--version", "--verbose"])?).context("cannot determine rustc's LLVM version")?;
     let rustup_path = Path::new(rustc(&["--print", "target-libdir"])?.trim()).with_file_name("bin").join("llvm-profdata");
     let is_compatible = |program: &PathBuf| {
         read(Command::new(program).arg("--version")).is_ok_and(|output| llvm_version(&output) == Some(required))
     };
-    [rustup_path, format!("llvm-profdata-{required}").into(), "llvm-profdata".into()].into_iter().find(is_compatible).ok_or_else(
-        || format!("llvm-profdata for LLVM {required} is required: run `rustup component add llvm-tools`, or add it to PATH"),
-    )
+    [rustup_path, format!("llvm-profdata-{required}").into(), "llvm-profdata".into()]
+        .into_iter()
+        .find(is_compatible)
+        .with_context(|| {
+            format!("llvm-profdata for LLVM {required} is required: run `rustup component add llvm-tools`, or add it to PATH")
+        })
 }
 
 /// Parses the LLVM major version from `--version` output.

@@ -2,6 +2,7 @@
 
 use super::{Release, empty_dir, layout, product, tools};
 use crate::shell::{read, root, run_quiet};
+use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -42,7 +43,7 @@ const IDLE_WORKLOAD: &str = "etcd idle --seconds 5 --watchers 0";
 const PROFDATA_MAGIC: &[u8] = b"\xfflprofi\x81";
 
 /// Generates a profile for the release and returns its path.
-pub(super) fn profile(release: &Release) -> Result<PathBuf, String> {
+pub(super) fn profile(release: &Release) -> Result<PathBuf> {
     let llvm_profdata = tools::llvm_profdata()?;
     let instrumented = product::instrumented(release)?;
     let merged = fresh_profile_path(release)?;
@@ -52,66 +53,66 @@ pub(super) fn profile(release: &Release) -> Result<PathBuf, String> {
     Ok(merged)
 }
 
-fn write_layout(instrumented: &Path, llvm_profdata: &Path, to: &Path) -> Result<(), String> {
+fn write_layout(instrumented: &Path, llvm_profdata: &Path, to: &Path) -> Result<()> {
     let (raw, merged) = (train(instrumented, &[IDLE_WORKLOAD])?, to.with_file_name("idle.profdata"));
     let list = |flags: &[&str]| {
         merge(llvm_profdata, &raw, flags, &merged)?;
         read(Command::new(llvm_profdata).args(["show", "--all-functions"]).arg(&merged))
     };
     let script =
-        layout::script(&list(&["--sparse"])?, &list(&[])?).ok_or("llvm-profdata lists no functions for the idle workload")?;
-    fs::write(to, script).map_err(|error| format!("cannot write {}: {error}", to.display()))
+        layout::script(&list(&["--sparse"])?, &list(&[])?).context("llvm-profdata lists no functions for the idle workload")?;
+    fs::write(to, script).with_context(|| format!("cannot write {}", to.display()))
 }
 
 /// Runs `workloads` and returns the directory with their raw profiles.
-fn train(instrumented: &Path, workloads: &[&str]) -> Result<PathBuf, String> {
+fn train(instrumented: &Path, workloads: &[&str]) -> Result<PathBuf> {
     let raw = empty_dir("raw-profiles")?;
     for workload in workloads {
         eprintln!("xtask: training with `quorate bench {workload}`");
-        run_workload(instrumented, workload, &raw).map_err(|reason| format!("`quorate bench {workload}` failed: {reason}"))?;
+        run_workload(instrumented, workload, &raw).with_context(|| format!("`quorate bench {workload}` failed"))?;
     }
     Ok(raw)
 }
 
 /// Merges raw profiles, skipping the truncated ones left by servers killed during startup.
-fn merge(llvm_profdata: &Path, raw: &Path, flags: &[&str], to: &Path) -> Result<(), String> {
+fn merge(llvm_profdata: &Path, raw: &Path, flags: &[&str], to: &Path) -> Result<()> {
     run_quiet(Command::new(llvm_profdata).args(["merge", "--failure-mode=all"]).args(flags).arg("--output").arg(to).arg(raw))
 }
 
 /// Validates a released profile, since the compiler would accept a wrong one. Returns a copy, because the original may be in
 /// `target/dist`, which gets cleared.
-pub(super) fn import(release: &Release, file: &Path) -> Result<PathBuf, String> {
-    let invalid = |reason: &str| format!("cannot use --profdata {}: {reason}", file.display());
-    let bytes = fs::read(file).map_err(|error| invalid(&error.to_string()))?;
+pub(super) fn import(release: &Release, file: &Path) -> Result<PathBuf> {
+    let context = || format!("cannot use --profdata {}", file.display());
+    let bytes = fs::read(file).with_context(context)?;
     if !file.ends_with(release.profile()) || !bytes.starts_with(PROFDATA_MAGIC) {
-        return Err(invalid(&format!("expected the file {} that was released with this commit", release.profile())));
+        bail!("{}: expected the file {} that was released with this commit", context(), release.profile());
     }
     let script = fs::read(layout::script_path(file)).ok().filter(|script| script.starts_with(layout::SCRIPT_HEAD.as_bytes()));
-    let script = script.ok_or_else(|| {
-        invalid(&format!("expected the released {} in the same directory", layout::script_path(file).display()))
+    let script = script.with_context(|| {
+        format!("{}: expected the released {} in the same directory", context(), layout::script_path(file).display())
     })?;
     let copy = fresh_profile_path(release)?;
     for (to, bytes) in [(&copy, bytes), (&layout::script_path(&copy), script)] {
-        fs::write(to, bytes).map_err(|error| format!("cannot write {}: {error}", to.display()))?;
+        fs::write(to, bytes).with_context(|| format!("cannot write {}", to.display()))?;
     }
     Ok(copy)
 }
 
-fn fresh_profile_path(release: &Release) -> Result<PathBuf, String> {
+fn fresh_profile_path(release: &Release) -> Result<PathBuf> {
     Ok(empty_dir("profile")?.join(release.profile()))
 }
 
 /// Runs a workload and keeps only the servers' profiles in `raw`.
-fn run_workload(instrumented: &Path, workload: &str, raw: &Path) -> Result<(), String> {
+fn run_workload(instrumented: &Path, workload: &str, raw: &Path) -> Result<()> {
     let mut command = Command::new(instrumented);
     command.arg("bench").args(workload.split(' ')).current_dir(root()).stdin(Stdio::null()).stdout(Stdio::null());
     // Continuous mode (%c) keeps the counters in one file per process (%p). The benchmark kills its servers, so they cannot write
     // a profile at exit.
-    let mut generator = command.env("LLVM_PROFILE_FILE", raw.join("%p%c.profraw")).spawn().map_err(|error| error.to_string())?;
-    let status = generator.wait().map_err(|error| error.to_string())?;
+    let mut generator = command.env("LLVM_PROFILE_FILE", raw.join("%p%c.profraw")).spawn()?;
+    let status = generator.wait()?;
     if !status.success() {
-        return Err(status.to_string());
+        bail!("{status}");
     }
     let generator_profile = raw.join(format!("{}.profraw", generator.id()));
-    fs::remove_file(&generator_profile).map_err(|error| format!("cannot remove {}: {error}", generator_profile.display()))
+    fs::remove_file(&generator_profile).with_context(|| format!("cannot remove {}", generator_profile.display()))
 }

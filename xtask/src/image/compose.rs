@@ -4,6 +4,7 @@
 use super::empty_dir;
 use super::smoke_test::{Case, Container, DEFAULT_CASE, Engine};
 use crate::shell::{read, root, run_quiet};
+use anyhow::{Context, Result, anyhow};
 use serde_json::{Value, json};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -43,11 +44,10 @@ exec nsenter --net=/proc/$1/ns/net sh -c "ip address add 192.0.2.$2/24 dev eth0 
 "#;
 
 /// Starts all services, checks that they are healthy and form one cluster, then stops them.
-pub(super) fn check(engine: &Engine, file: &Path) -> Result<(), String> {
+pub(super) fn check(engine: &Engine, file: &Path) -> Result<()> {
     let mut python = Command::new("sh");
     python.args(["-c", PARSE_SCRIPT, "sh"]).arg(file).env("PYTHONPATH", root().join("target/peers/docker-compose"));
-    let services: Vec<Value> = serde_json::from_str(&read(&mut python)?)
-        .map_err(|error| format!("cannot parse the file with docker-compose: {error}"))?;
+    let services: Vec<Value> = serde_json::from_str(&read(&mut python)?).context("cannot parse the file with docker-compose")?;
     let hub = NetNamespace::new("ip link add bridge type bridge && ip link set bridge up")?;
     let names: Vec<&str> = services.iter().map(|service| text(&service["name"])).collect();
     let hosts = (1..).zip(&services).map(|(i, service)| {
@@ -74,7 +74,7 @@ pub(super) fn check(engine: &Engine, file: &Path) -> Result<(), String> {
 }
 
 /// Checks that a write to one member is visible on another, and that the members form a single cluster.
-fn check_single_cluster(running: &[Container<'_>], names: &[&str]) -> Result<(), String> {
+fn check_single_cluster(running: &[Container<'_>], names: &[&str]) -> Result<()> {
     let (first, last) = (&running[0], &running[running.len() - 1]);
     let is_etcd = first.exec("ps").is_ok_and(|output| output.contains("etcd"));
     if is_etcd {
@@ -86,11 +86,11 @@ fn check_single_cluster(running: &[Container<'_>], names: &[&str]) -> Result<(),
     last.wait_for_output("zkCli.sh sync /; zkCli.sh get /greeting", "\nhello\n")?;
     let modes: Vec<String> = running.iter().map(|server| server.exec("zkServer.sh status")).collect::<Result<_, _>>()?;
     let leaders = modes.iter().filter(|mode| mode.contains("Mode: leader") || mode.contains("Mode: standalone")).count();
-    if leaders == 1 { Ok(()) } else { Err(format!("expected exactly one leader among {names:?}, got {modes:?}")) }
+    if leaders == 1 { Ok(()) } else { Err(anyhow!("expected exactly one leader among {names:?}, got {modes:?}")) }
 }
 
 /// Translates a compose service into runc's configuration.
-fn configure(service: &Value, bundle: &Path, netns: &NetNamespace, hosts: &Path) -> Result<(), String> {
+fn configure(service: &Value, bundle: &Path, netns: &NetNamespace, hosts: &Path) -> Result<()> {
     let (variables, args) = (texts(&service["variables"]), texts(&service["command"]));
     let case = Case { variables: &variables, args: &args, ..DEFAULT_CASE };
     case.configure(&bundle.join("config.json"), |settings| {
@@ -104,7 +104,7 @@ fn configure(service: &Value, bundle: &Path, netns: &NetNamespace, hosts: &Path)
                 namespace["path"] = format!("/proc/{}/ns/net", netns.pid()).into();
             }
         }
-        let mounts = settings["mounts"].as_array_mut().ok_or("the image has no mounts")?;
+        let mounts = settings["mounts"].as_array_mut().context("the image has no mounts")?;
         let mut bind = |source: &Path, target: &str, mode: &str| {
             mounts.retain(|mount| mount["destination"] != target);
             mounts.push(json!({ "type": "bind", "source": source, "destination": target, "options": ["bind", mode] }));
@@ -120,7 +120,7 @@ fn configure(service: &Value, bundle: &Path, netns: &NetNamespace, hosts: &Path)
 }
 
 /// Creates a volume with the contents and owner that the image has at its mount point.
-fn volume(bundle: &Path, number: usize, target: &str) -> Result<PathBuf, String> {
+fn volume(bundle: &Path, number: usize, target: &str) -> Result<PathBuf> {
     let dir = bundle.join(format!("volume-{number}"));
     let image_path = bundle.join("rootfs").join(target.trim_start_matches('/'));
     if image_path.is_dir() {
@@ -144,14 +144,14 @@ struct NetNamespace(Child);
 
 impl NetNamespace {
     /// Creates a namespace and runs `command` in it.
-    fn new(command: &str) -> Result<NetNamespace, String> {
+    fn new(command: &str) -> Result<NetNamespace> {
         let mut holder = Command::new("unshare");
         // `cat` exits when its stdin closes, so it cannot outlive this process.
         holder.args(["--net", "sh", "-c", &format!("{command} && echo && exec cat")]);
         let holder = holder.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
-        let mut netns = NetNamespace(holder.map_err(|error| format!("cannot run unshare: {error}"))?);
-        let output = netns.0.stdout.as_mut().ok_or("cannot capture the output of unshare")?;
-        output.read_exact(&mut [0]).map_err(|_| format!("cannot set up a network namespace: `{command}` failed"))?;
+        let mut netns = NetNamespace(holder.context("cannot run unshare")?);
+        let output = netns.0.stdout.as_mut().context("cannot capture the output of unshare")?;
+        output.read_exact(&mut [0]).map_err(|_| anyhow!("cannot set up a network namespace: `{command}` failed"))?;
         Ok(netns)
     }
 
@@ -159,7 +159,7 @@ impl NetNamespace {
         self.0.id().to_string()
     }
 
-    fn run(&self, script: &str, arguments: &[&str]) -> Result<(), String> {
+    fn run(&self, script: &str, arguments: &[&str]) -> Result<()> {
         let net_flag = format!("--net=/proc/{}/ns/net", self.pid());
         run_quiet(Command::new("nsenter").args([&net_flag, "sh", "-c", script, "sh"]).args(arguments))
     }

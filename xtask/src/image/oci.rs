@@ -9,6 +9,7 @@
 
 use super::{Release, empty_dir, write as write_file};
 use crate::shell::{read, run};
+use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,7 @@ impl Blob {
     }
 }
 
-pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archive: &Path) -> Result<(), String> {
+pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archive: &Path) -> Result<()> {
     let dir = empty_dir("layout")?;
     super::create_dir(&dir.join("blobs/sha256"))?;
     let diff_ids: Vec<String> = layers.iter().map(|layer| sha256(layer)).collect::<Result<_, _>>()?;
@@ -55,7 +56,7 @@ pub(super) fn write(release: &Release, layers: &[PathBuf], packages: &str, archi
 }
 
 /// Writes one image with the manifests of all `images`.
-pub(super) fn combine(release: &Release, images: &[PathBuf], archive: &Path) -> Result<(), String> {
+pub(super) fn combine(release: &Release, images: &[PathBuf], archive: &Path) -> Result<()> {
     let dir = empty_dir("layout")?;
     let mut manifests = Vec::new();
     for image in images {
@@ -64,24 +65,24 @@ pub(super) fn combine(release: &Release, images: &[PathBuf], archive: &Path) -> 
         manifests.push(descriptor);
     }
     // The legacy format has one image per name.
-    fs::remove_file(dir.join("manifest.json")).map_err(|error| format!("cannot remove manifest.json: {error}"))?;
+    fs::remove_file(dir.join("manifest.json")).context("cannot remove manifest.json")?;
     pack(release, &dir, add_json(&dir, &index(&manifests))?.descriptor("index.v1+json"), archive)
 }
 
 /// Extracts an image into `dir`, and returns the descriptor of its manifest.
-pub(super) fn unpack(image: &Path, dir: &Path) -> Result<Value, String> {
+pub(super) fn unpack(image: &Path, dir: &Path) -> Result<Value> {
     extract(image, dir)?;
-    let index = fs::read_to_string(dir.join("index.json")).map_err(|error| format!("cannot read index.json: {error}"))?;
-    let index: Value = serde_json::from_str(&index).map_err(|error| format!("index.json: {error}"))?;
+    let index = fs::read_to_string(dir.join("index.json")).context("cannot read index.json")?;
+    let index: Value = serde_json::from_str(&index).context("index.json")?;
     Ok(index["manifests"][0].clone())
 }
 
-pub(super) fn extract(archive: &Path, dir: &Path) -> Result<(), String> {
+pub(super) fn extract(archive: &Path, dir: &Path) -> Result<()> {
     run(Command::new("tar").arg("--extract").arg("--file").arg(archive).arg("--directory").arg(dir))
 }
 
 /// Archives the layout in `dir`, with the release's name on `descriptor`.
-fn pack(release: &Release, dir: &Path, mut descriptor: Value, archive: &Path) -> Result<(), String> {
+fn pack(release: &Release, dir: &Path, mut descriptor: Value, archive: &Path) -> Result<()> {
     descriptor["annotations"] = json!({
         "io.containerd.image.name": format!("docker.io/library/{}", name(release)),
         "org.opencontainers.image.ref.name": release.version,
@@ -103,7 +104,7 @@ fn index(manifests: &[Value]) -> Value {
 }
 
 /// Returns the image configuration. It matches the official images, so deployments only need to change the image name.
-fn configuration(release: &Release, diff_ids: &[String], packages: &str) -> Result<Value, String> {
+fn configuration(release: &Release, diff_ids: &[String], packages: &str) -> Result<Value> {
     let date = release.date("+%Y-%m-%dT%H:%M:%SZ")?;
     let diff_ids: Vec<String> = diff_ids.iter().map(|digest| format!("sha256:{digest}")).collect();
     let ports = [2379, 2380, 2181, 2888, 3888, 8080].map(|port| (format!("{port}/tcp"), json!({})));
@@ -149,26 +150,29 @@ fn configuration(release: &Release, diff_ids: &[String], packages: &str) -> Resu
 }
 
 /// Compresses a layer and adds it as a blob.
-fn add_layer(dir: &Path, layer: &Path) -> Result<Blob, String> {
+fn add_layer(dir: &Path, layer: &Path) -> Result<Blob> {
     run(Command::new("gzip").args(["--best", "--no-name", "--force", "--keep"]).arg(layer))?;
     add_blob(dir, &layer.with_extension("tar.gz"))
 }
 
 /// Adds a JSON document as a blob.
-fn add_json(dir: &Path, text: &Value) -> Result<Blob, String> {
+fn add_json(dir: &Path, text: &Value) -> Result<Blob> {
     let path = dir.join("new.json");
     write_file(&path, text.to_string())?;
     add_blob(dir, &path)
 }
 
-fn add_blob(dir: &Path, file: &Path) -> Result<Blob, String> {
-    let size = fs::metadata(file).map_err(|error| format!("cannot stat {}: {error}", file.display()))?.len();
+fn add_blob(dir: &Path, file: &Path) -> Result<Blob> {
+    let size = fs::metadata(file).with_context(|| format!("cannot stat {}", file.display()))?.len();
     let blob = Blob { digest: sha256(file)?, size };
-    fs::rename(file, dir.join(blob.path())).map_err(|error| format!("cannot move {}: {error}", file.display()))?;
+    fs::rename(file, dir.join(blob.path())).with_context(|| format!("cannot move {}", file.display()))?;
     Ok(blob)
 }
 
-fn sha256(file: &Path) -> Result<String, String> {
+fn sha256(file: &Path) -> Result<String> {
     let line = read(Command::new("sha256sum").arg(file))?;
-    line.split_whitespace().next().map(str::to_owned).ok_or_else(|| format!("sha256sum printed no digest for {}", file.display()))
+    line.split_whitespace()
+        .next()
+        .map(str::to_owned)
+        .with_context(|| format!("sha256sum printed no digest for {}", file.display()))
 }

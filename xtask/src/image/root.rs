@@ -4,6 +4,7 @@ use super::{Release, create_dir, empty_dir, write};
 use crate::peers::{self, qemu};
 use crate::release::Architecture;
 use crate::shell::{read, root, run, run_quiet};
+use anyhow::{Context, Result};
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
@@ -43,7 +44,7 @@ const LINKS: [&str; 5] = ["zookeeper", "zkCli.sh", "zkServer.sh", "zkCleanup.sh"
 pub(super) const ZOOKEEPER_DIRS: [&str; 4] = ["conf", "data", "datalog", "logs"];
 
 /// Stages a minimal Debian system in `dir` and returns its package versions.
-pub(super) fn stage_debian(architecture: Architecture, dir: &Path) -> Result<String, String> {
+pub(super) fn stage_debian(architecture: Architecture, dir: &Path) -> Result<String> {
     for path in
         ["usr/bin", "usr/sbin", "usr/lib", "usr/lib64", "etc", "root", "run", "proc", "sys", "dev", "var", "tmp", "usr/share/doc"]
     {
@@ -52,7 +53,7 @@ pub(super) fn stage_debian(architecture: Architecture, dir: &Path) -> Result<Str
     for name in MERGED_USR_DIRS {
         link(&format!("usr/{name}"), &dir.join(name))?;
     }
-    fs::set_permissions(dir.join("tmp"), fs::Permissions::from_mode(0o1777)).map_err(|error| error.to_string())?;
+    fs::set_permissions(dir.join("tmp"), fs::Permissions::from_mode(0o1777))?;
     let names: Vec<&str> = PACKAGES.iter().map(|(name, _)| *name).collect();
     let downloads = empty_dir("downloads")?;
     peers::download(SUITE, architecture, &names, &downloads)?;
@@ -87,14 +88,14 @@ pub(super) fn stage_debian(architecture: Architecture, dir: &Path) -> Result<Str
 }
 
 /// Copies the matching files of a package, preserving their paths.
-fn copy_matching(package: &Path, dir: &Path, wanted: &[&str], into: &Path) -> Result<(), String> {
-    for entry in fs::read_dir(dir).map_err(|error| format!("cannot read {}: {error}", dir.display()))?.flatten() {
+fn copy_matching(package: &Path, dir: &Path, wanted: &[&str], into: &Path) -> Result<()> {
+    for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))?.flatten() {
         let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
         if path.is_dir() && !path.is_symlink() {
             copy_matching(package, &path, wanted, into)?;
         } else if wanted.iter().any(|wanted| name.starts_with(wanted)) && !path.to_string_lossy().contains("/share/") {
-            let destination = into.join(path.strip_prefix(package).map_err(|error| error.to_string())?);
-            create_dir(destination.parent().ok_or("file path has no parent directory")?)?;
+            let destination = into.join(path.strip_prefix(package)?);
+            create_dir(destination.parent().context("file path has no parent directory")?)?;
             copy(&path, &destination)?;
         }
     }
@@ -102,10 +103,10 @@ fn copy_matching(package: &Path, dir: &Path, wanted: &[&str], into: &Path) -> Re
 }
 
 /// Concatenates the certificates in `source`, as `update-ca-certificates` does.
-fn write_ca_bundle(source: &Path, dir: &Path) -> Result<(), String> {
+fn write_ca_bundle(source: &Path, dir: &Path) -> Result<()> {
     let mut bundle = String::new();
     for name in names(source)? {
-        let pem = fs::read_to_string(source.join(&name)).map_err(|error| format!("cannot read {name}: {error}"))?;
+        let pem = fs::read_to_string(source.join(&name)).with_context(|| format!("cannot read {name}"))?;
         bundle.extend([pem.trim_end(), "\n"]);
     }
     create_dir(&dir.join("etc/ssl/certs"))?;
@@ -113,7 +114,7 @@ fn write_ca_bundle(source: &Path, dir: &Path) -> Result<(), String> {
 }
 
 /// Writes the user, group and name resolution files.
-fn write_etc_files(dir: &Path) -> Result<(), String> {
+fn write_etc_files(dir: &Path) -> Result<()> {
     let users =
         "root:x:0:0:root:/root:/bin/sh\nzookeeper:x:1000:1000::/data:/bin/sh\nnobody:x:65534:65534::/nonexistent:/bin/false\n";
     write(&dir.join("etc/passwd"), users)?;
@@ -124,20 +125,20 @@ fn write_etc_files(dir: &Path) -> Result<(), String> {
 }
 
 /// Stages the binary, its links and both servers' directories in `dir`.
-pub(super) fn stage_quorate(binary: &Path, dir: &Path) -> Result<(), String> {
+pub(super) fn stage_quorate(binary: &Path, dir: &Path) -> Result<()> {
     let bin = dir.join("usr/local/bin");
     create_dir(&bin)?;
     copy(binary, &bin.join("quorate"))?;
-    fs::set_permissions(bin.join("quorate"), fs::Permissions::from_mode(0o755)).map_err(|error| error.to_string())?;
+    fs::set_permissions(bin.join("quorate"), fs::Permissions::from_mode(0o755))?;
     LINKS.iter().try_for_each(|name| link("quorate", &bin.join(name)))?;
     for name in HARD_LINKS {
-        fs::hard_link(bin.join("quorate"), bin.join(name)).map_err(|error| format!("cannot link {name}: {error}"))?;
+        fs::hard_link(bin.join("quorate"), bin.join(name)).with_context(|| format!("cannot link {name}"))?;
     }
     link("usr/local/bin/quorate", &dir.join("docker-entrypoint.sh"))?;
     for path in ["var/etcd", "var/lib/etcd"].iter().chain(&ZOOKEEPER_DIRS) {
         create_dir(&dir.join(path))?;
         // World-writable like /tmp, so that the container can run as any user.
-        fs::set_permissions(dir.join(path), fs::Permissions::from_mode(0o1777)).map_err(|error| error.to_string())?;
+        fs::set_permissions(dir.join(path), fs::Permissions::from_mode(0o1777))?;
     }
     let doc = dir.join("usr/share/doc/quorate");
     create_dir(&doc)?;
@@ -146,7 +147,7 @@ pub(super) fn stage_quorate(binary: &Path, dir: &Path) -> Result<(), String> {
 
 /// Packs a reproducible layer: sorted by name, with the commit's timestamp. `zookeeper_dirs` are owned by that user, and the rest
 /// by root.
-pub(super) fn layer(release: &Release, part: &str, zookeeper_dirs: &[&str]) -> Result<PathBuf, String> {
+pub(super) fn layer(release: &Release, part: &str, zookeeper_dirs: &[&str]) -> Result<PathBuf> {
     let parts = root().join("target/image/parts");
     let archive = parts.join(format!("{part}.tar"));
     let dir = parts.join(part);
@@ -165,22 +166,22 @@ pub(super) fn layer(release: &Release, part: &str, zookeeper_dirs: &[&str]) -> R
     Ok(archive)
 }
 
-pub(super) fn names(dir: &Path) -> Result<Vec<String>, String> {
-    let entries = fs::read_dir(dir).map_err(|error| format!("cannot read {}: {error}", dir.display()))?;
+pub(super) fn names(dir: &Path) -> Result<Vec<String>> {
+    let entries = fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))?;
     let mut names: Vec<String> = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
     names.sort();
     Ok(names)
 }
 
-fn find(dir: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<PathBuf, String> {
+fn find(dir: &Path, is_wanted: impl Fn(&str) -> bool) -> Result<PathBuf> {
     let name = names(dir)?.into_iter().find(|name| is_wanted(name));
-    name.map(|name| dir.join(name)).ok_or_else(|| format!("a package is missing in {}", dir.display()))
+    name.map(|name| dir.join(name)).with_context(|| format!("a package is missing in {}", dir.display()))
 }
 
-fn copy(from: &Path, to: &Path) -> Result<(), String> {
+fn copy(from: &Path, to: &Path) -> Result<()> {
     run_quiet(Command::new("cp").args(["--no-dereference", "--preserve=mode,links"]).arg(from).arg(to))
 }
 
-fn link(target: &str, destination: &Path) -> Result<(), String> {
-    symlink(target, destination).map_err(|error| format!("cannot link {}: {error}", destination.display()))
+fn link(target: &str, destination: &Path) -> Result<()> {
+    symlink(target, destination).with_context(|| format!("cannot link {}", destination.display()))
 }

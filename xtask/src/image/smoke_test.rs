@@ -5,6 +5,7 @@ use super::{compose, empty_dir, oci};
 use crate::peers;
 use crate::release::Architecture;
 use crate::shell::{read, run_quiet};
+use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -114,24 +115,24 @@ pub(super) struct Engine {
 }
 
 /// Runs all [`CASES`] and the given compose files.
-pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<(), String> {
+pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<()> {
     let engine = Engine::of(archive)?;
     for case in &CASES {
-        engine.run_case(case).map_err(|error| format!("{}: {error}", case.name))?;
+        engine.run_case(case).with_context(|| case.name.to_string())?;
         println!("image: {} works", case.name);
     }
     for file in files {
-        compose::check(&engine, file).map_err(|error| format!("{}: {error}", file.display()))?;
+        compose::check(&engine, file).with_context(|| file.display().to_string())?;
         println!("image: {} works", file.display());
     }
     Ok(())
 }
 
 impl Engine {
-    fn of(archive: &Path) -> Result<Engine, String> {
+    fn of(archive: &Path) -> Result<Engine> {
         let (downloads, dir) = (empty_dir("trial-downloads")?, empty_dir("trial-tools")?);
         peers::download(SUITE, Architecture::host()?, &["umoci", "runc"], &downloads)?;
-        for file in fs::read_dir(&downloads).map_err(|error| error.to_string())?.flatten() {
+        for file in fs::read_dir(&downloads)?.flatten() {
             run_quiet(Command::new("dpkg").arg("-x").arg(file.path()).arg(&dir))?;
         }
         let find = |name: &str| {
@@ -139,12 +140,12 @@ impl Engine {
             candidates
                 .into_iter()
                 .find(|path| path.is_file())
-                .ok_or_else(|| format!("{name} not found in the downloaded Debian packages"))
+                .with_context(|| format!("{name} not found in the downloaded Debian packages"))
         };
         let layout = empty_dir("trial-layout")?;
         let descriptor = oci::unpack(archive, &layout)?;
         let name = &descriptor["annotations"]["org.opencontainers.image.ref.name"];
-        let image = format!("{}:{}", layout.display(), name.as_str().ok_or("the image has no name")?);
+        let image = format!("{}:{}", layout.display(), name.as_str().context("the image has no name")?);
         Ok(Engine { umoci: find("umoci")?, runc: find("runc")?, state: empty_dir("trial-state")?, image })
     }
 
@@ -155,24 +156,24 @@ impl Engine {
     }
 
     /// Unpacks the image for one container.
-    pub(super) fn unpack(&self, name: &str) -> Result<PathBuf, String> {
+    pub(super) fn unpack(&self, name: &str) -> Result<PathBuf> {
         let bundle = empty_dir(&format!("trial-{name}"))?.join("bundle");
         run_quiet(Command::new(&self.umoci).args(["unpack", "--image", &self.image]).arg(&bundle))?;
         Ok(bundle)
     }
 
     /// Starts a container from an unpacked bundle.
-    pub(super) fn start<'a>(&'a self, name: &'a str, bundle: &Path) -> Result<Container<'a>, String> {
+    pub(super) fn start<'a>(&'a self, name: &'a str, bundle: &Path) -> Result<Container<'a>> {
         let path = bundle.join("log");
-        let log = fs::File::create(&path).map_err(|error| format!("cannot create the container log: {error}"))?;
-        let output = log.try_clone().map_err(|error| error.to_string())?;
+        let log = fs::File::create(&path).context("cannot create the container log")?;
+        let output = log.try_clone()?;
         let mut start = self.runc();
         start.args(["run", "--bundle"]).arg(bundle).arg(name).stdin(Stdio::null()).stdout(output).stderr(log);
-        let child = start.spawn().map_err(|error| format!("cannot run runc: {error}"))?;
+        let child = start.spawn().context("cannot run runc")?;
         Ok(Container { child, engine: self, name, log: path })
     }
 
-    fn run_case(&self, case: &Case<'_>) -> Result<(), String> {
+    fn run_case(&self, case: &Case<'_>) -> Result<()> {
         let bundle = self.unpack("alone")?;
         case.configure(&bundle.join("config.json"), |_| Ok(()))?;
         let mut container = self.start(case.name, &bundle)?;
@@ -198,7 +199,7 @@ pub(super) struct Container<'a> {
 
 impl Container<'_> {
     /// Retries a command in the container until its output contains `expected`.
-    pub(super) fn wait_for_output(&self, command: &str, expected: &str) -> Result<(), String> {
+    pub(super) fn wait_for_output(&self, command: &str, expected: &str) -> Result<()> {
         let started = Instant::now();
         loop {
             let output = self.exec(command);
@@ -206,32 +207,30 @@ impl Container<'_> {
                 return Ok(());
             }
             if started.elapsed() > Duration::from_secs(30) {
+                let output = output.map_err(|error| format!("{error:#}"));
                 let log = fs::read_to_string(&self.log).unwrap_or_default();
-                return Err(format!(
-                    "{}: expected the output of `{command}` to contain {expected:?}, got {output:?}\n{log}",
-                    self.name
-                ));
+                bail!("{}: expected the output of `{command}` to contain {expected:?}, got {output:?}\n{log}", self.name);
             }
             std::thread::sleep(Duration::from_millis(200));
         }
     }
 
     /// Runs a command in the container and returns its output.
-    pub(super) fn exec(&self, command: &str) -> Result<String, String> {
+    pub(super) fn exec(&self, command: &str) -> Result<String> {
         read(self.engine.runc().args(["exec", self.name, "sh", "-c", &format!("({command}) 2>&1")]))
     }
 
     /// Sends SIGTERM, as container engines do.
-    pub(super) fn terminate(&self) -> Result<(), String> {
+    pub(super) fn terminate(&self) -> Result<()> {
         run_quiet(self.engine.runc().args(["kill", self.name, "TERM"]))
     }
 
     /// Waits for the container to exit, and checks that it did so promptly and successfully.
-    pub(super) fn wait(&mut self) -> Result<(), String> {
+    pub(super) fn wait(&mut self) -> Result<()> {
         let started = Instant::now();
-        let status = self.child.wait().map_err(|error| error.to_string())?;
+        let status = self.child.wait()?;
         if !status.success() || started.elapsed() > Duration::from_secs(10) {
-            return Err(format!("{} exited with {status}, {:?} after SIGTERM", self.name, started.elapsed()));
+            bail!("{} exited with {status}, {:?} after SIGTERM", self.name, started.elapsed());
         }
         Ok(())
     }
@@ -246,9 +245,9 @@ impl Drop for Container<'_> {
 
 impl Case<'_> {
     /// Applies this case to runc's `config.json`, then calls `customize`.
-    pub(super) fn configure(&self, path: &Path, customize: impl FnOnce(&mut Value) -> Result<(), String>) -> Result<(), String> {
-        let text = fs::read_to_string(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-        let mut settings: Value = serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))?;
+    pub(super) fn configure(&self, path: &Path, customize: impl FnOnce(&mut Value) -> Result<()>) -> Result<()> {
+        let text = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+        let mut settings: Value = serde_json::from_str(&text).with_context(|| path.display().to_string())?;
         settings["root"]["readonly"] = self.read_only.into();
         let process = &mut settings["process"];
         process["terminal"] = false.into();
@@ -260,12 +259,12 @@ impl Case<'_> {
         add(&mut process["env"], self.variables)?;
         add(&mut process["args"], self.args)?;
         customize(&mut settings)?;
-        fs::write(path, settings.to_string()).map_err(|error| format!("cannot write {}: {error}", path.display()))
+        fs::write(path, settings.to_string()).with_context(|| format!("cannot write {}", path.display()))
     }
 }
 
-fn add(list: &mut Value, items: &[&str]) -> Result<(), String> {
-    let list = list.as_array_mut().ok_or("expected an array in config.json")?;
+fn add(list: &mut Value, items: &[&str]) -> Result<()> {
+    let list = list.as_array_mut().context("expected an array in config.json")?;
     list.extend(items.iter().map(|&item| item.into()));
     Ok(())
 }

@@ -3,6 +3,7 @@
 use super::{create_dir, sources};
 use crate::release::Architecture;
 use crate::shell::{exists, read, root, run_quiet};
+use anyhow::{Context, Result, anyhow, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,26 +21,24 @@ pub(super) struct Apt {
 }
 
 impl Apt {
-    pub(super) fn open(suite: &'static str) -> Result<Apt, String> {
+    pub(super) fn open(suite: &'static str) -> Result<Apt> {
         Apt::open_for(suite, None)
     }
 
-    pub(super) fn open_for(suite: &'static str, architecture: Option<Architecture>) -> Result<Apt, String> {
+    pub(super) fn open_for(suite: &'static str, architecture: Option<Architecture>) -> Result<Apt> {
         let name = architecture.map_or_else(|| suite.to_owned(), |architecture| format!("{suite}-{}", architecture.name()));
         Apt::open_list(&name, "deb", suite, architecture)
     }
 
     /// Opens the suite's source packages, for [`Apt::unpack_source`].
-    pub(super) fn open_sources(suite: &'static str) -> Result<Apt, String> {
+    pub(super) fn open_sources(suite: &'static str) -> Result<Apt> {
         Apt::open_list(&format!("{suite}-source"), "deb-src", suite, None)
     }
 
-    fn open_list(name: &str, kind: &str, suite: &'static str, architecture: Option<Architecture>) -> Result<Apt, String> {
+    fn open_list(name: &str, kind: &str, suite: &'static str, architecture: Option<Architecture>) -> Result<Apt> {
         for program in ["apt-get", "dpkg"] {
             if !exists(program) {
-                return Err(format!(
-                    "peers: {program} not found; it is required to fetch the upstream servers and clients from Debian"
-                ));
+                bail!("peers: {program} not found; it is required to fetch the upstream servers and clients from Debian");
             }
         }
         let mirror = sources::debian_mirror()?;
@@ -49,7 +48,7 @@ impl Apt {
         }
         let line = format!("{kind} [signed-by={}] {} {suite} main\n", mirror.keyring.display(), mirror.uri);
         let list = dir.join("etc/sources.list");
-        fs::write(&list, line).map_err(|error| format!("cannot write {}: {error}", list.display()))?;
+        fs::write(&list, line).with_context(|| format!("cannot write {}", list.display()))?;
         let apt = Apt { suite, architecture, dir };
         let mut updated = UPDATED.lock().unwrap_or_else(PoisonError::into_inner);
         if !updated.contains(&apt.dir) {
@@ -63,7 +62,7 @@ impl Apt {
     /// Downloads `packages` and extracts them all into `into`.
     ///
     /// The first package is pinned to `version`, which the tests expect.
-    pub(super) fn unpack(&self, version: &str, packages: &[&str], into: &Path) -> Result<(), String> {
+    pub(super) fn unpack(&self, version: &str, packages: &[&str], into: &Path) -> Result<()> {
         let version = self.full_version(packages[0], version)?;
         let download = self.dir.join("download");
         let specs: Vec<String> = std::iter::once(format!("{}={version}", packages[0]))
@@ -75,37 +74,37 @@ impl Apt {
         for file in files {
             run_quiet(Command::new("dpkg").arg("-x").arg(file).arg(into))?;
         }
-        fs::remove_dir_all(&download).map_err(|error| format!("cannot remove {}: {error}", download.display()))
+        fs::remove_dir_all(&download).with_context(|| format!("cannot remove {}", download.display()))
     }
 
     /// Extracts the upstream archive of a source package into `into`, without Debian's patches and the top-level directory.
-    pub(super) fn unpack_source(&self, version: &str, package: &str, into: &Path) -> Result<(), String> {
+    pub(super) fn unpack_source(&self, version: &str, package: &str, into: &Path) -> Result<()> {
         let spec = format!("{package}={}", self.full_version(package, version)?);
         let download = self.dir.join("download");
         let _ = fs::remove_dir_all(&download);
         create_dir(&download)?;
         run_quiet(self.command("apt-get").args(["-qq", "source", "--download-only", &spec]).current_dir(&download))?;
 
-        let entries = fs::read_dir(&download).map_err(|error| format!("cannot read {}: {error}", download.display()))?;
+        let entries = fs::read_dir(&download).with_context(|| format!("cannot read {}", download.display()))?;
         let is_upstream = |name: &str| name.contains(".orig.tar.") && !name.ends_with(".asc");
         let archive = entries.flatten().find(|entry| is_upstream(&entry.file_name().to_string_lossy()));
-        let archive = archive.ok_or_else(|| format!("peers: source package {package} has no upstream archive"))?;
+        let archive = archive.with_context(|| format!("peers: source package {package} has no upstream archive"))?;
         create_dir(into)?;
         run_quiet(
             Command::new("tar").args(["--strip-components=1", "--no-same-owner", "-xf"]).arg(archive.path()).arg("-C").arg(into),
         )?;
-        fs::remove_dir_all(&download).map_err(|error| format!("cannot remove {}: {error}", download.display()))
+        fs::remove_dir_all(&download).with_context(|| format!("cannot remove {}", download.display()))
     }
 
     /// Downloads packages into an empty directory.
-    pub(super) fn download(&self, packages: &[String], into: &Path) -> Result<Vec<PathBuf>, String> {
+    pub(super) fn download(&self, packages: &[String], into: &Path) -> Result<Vec<PathBuf>> {
         run_quiet(self.command("apt-get").args(["-qq", "download"]).args(packages).current_dir(into))?;
-        let entries = fs::read_dir(into).map_err(|error| format!("cannot read {}: {error}", into.display()))?;
+        let entries = fs::read_dir(into).with_context(|| format!("cannot read {}", into.display()))?;
         let files: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         if files.len() == packages.len() {
             return Ok(files);
         }
-        Err(format!("peers: apt-get downloaded {} files for {} packages into {}", files.len(), packages.len(), into.display()))
+        Err(anyhow!("peers: apt-get downloaded {} files for {} packages into {}", files.len(), packages.len(), into.display()))
     }
 
     fn command(&self, program: &str) -> Command {
@@ -137,13 +136,13 @@ impl Apt {
     }
 
     /// Resolves `version` to the suite's full version string.
-    fn full_version(&self, package: &str, version: &str) -> Result<String, String> {
+    fn full_version(&self, package: &str, version: &str) -> Result<String> {
         let table = read(self.command("apt-cache").args(["madison", package]))?;
         let versions: Vec<&str> = table.lines().filter_map(|line| line.split('|').nth(1)).map(str::trim).collect();
         let exact = |full_version: &&&str| {
             full_version.strip_prefix(version).is_some_and(|rest| rest.is_empty() || rest.starts_with(['-', '+', '~', '.']))
         };
-        versions.iter().find(exact).map(|version| (*version).to_owned()).ok_or_else(|| {
+        versions.iter().find(exact).map(|version| (*version).to_owned()).with_context(|| {
             format!(
                 "peers: Debian {} provides {package} version {}, but the tests require {version}",
                 self.suite,

@@ -3,6 +3,7 @@
 
 use super::{peer_dir, staging_dir};
 use crate::shell::run_quiet;
+use anyhow::{Context, Result, anyhow};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -15,16 +16,16 @@ const BUNDLES: [&str; 2] = ["zookeeper-3.9.3", "zookeeper-3.8.0"];
 /// Stored next to the `classpath` file, and valid only for that classpath.
 const ARCHIVE: &str = "classes.jsa";
 
-pub(super) fn write() -> Result<(), String> {
+pub(super) fn write() -> Result<()> {
     for bundle in BUNDLES.map(peer_dir).iter().filter(|bundle| !bundle.join(ARCHIVE).is_file()) {
-        write_for(bundle).map_err(|error| format!("peers: cannot create the class archive for {}: {error}", bundle.display()))?;
+        write_for(bundle).with_context(|| format!("peers: cannot create the class archive for {}", bundle.display()))?;
         println!("peers: class archive is ready at {}", bundle.join(ARCHIVE).display());
     }
     Ok(())
 }
 
 /// Runs a server that dumps the archive on exit. It forms a one-server ensemble, so that the leader's classes are loaded.
-fn write_for(bundle: &Path) -> Result<(), String> {
+fn write_for(bundle: &Path) -> Result<()> {
     let staging = staging_dir("archive")?;
     let archive = staging.join(ARCHIVE);
     let log = staging.join("log");
@@ -53,15 +54,15 @@ fn write_for(bundle: &Path) -> Result<(), String> {
             .stderr(output);
         Ok((server.spawn()?, client))
     };
-    let (mut server, port) = start().map_err(|error| error.to_string())?;
+    let (mut server, port) = start()?;
     let started = Instant::now();
     while !is_serving(port) && started.elapsed() < Duration::from_secs(60) {
         std::thread::sleep(Duration::from_millis(50));
     }
     run_quiet(Command::new("kill").arg(server.id().to_string()))?;
-    server.wait().map_err(|error| error.to_string())?;
-    fs::rename(archive, bundle.join(ARCHIVE)).map_err(|_| fs::read_to_string(log).unwrap_or_default())?;
-    fs::remove_dir_all(staging).map_err(|error| error.to_string())
+    server.wait()?;
+    fs::rename(archive, bundle.join(ARCHIVE)).map_err(|_| anyhow!(fs::read_to_string(log).unwrap_or_default()))?;
+    Ok(fs::remove_dir_all(staging)?)
 }
 
 /// An open port is not enough: the server listens before it becomes leader.

@@ -2,6 +2,7 @@
 
 use super::peer_dir;
 use crate::shell::{exists, is_ci, is_root, run};
+use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -13,7 +14,7 @@ const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "goog
 
 /// Symlinks the browser to `target/peers/chromium`. It has too many dependencies to unpack, so CI installs it. Elsewhere, a
 /// missing browser prints a notice and the browser tests are skipped.
-pub(super) fn fetch() -> Result<(), String> {
+pub(super) fn fetch() -> Result<()> {
     if find_browser().is_none() && is_ci() && is_root() && exists("apt-get") {
         run(Command::new("apt-get").args(["-qq", "update"]))?;
         run(Command::new("apt-get").args(["-qq", "--yes", "--no-install-recommends", "install", "chromium"]))?;
@@ -22,7 +23,7 @@ pub(super) fn fetch() -> Result<(), String> {
         let missing =
             format!("peers: the browser tests need Chromium, which was not found in PATH or {BROWSER_ENV} (Debian: chromium)");
         if is_ci() {
-            return Err(missing);
+            bail!(missing);
         }
         println!("{missing}");
         return Ok(());
@@ -35,12 +36,12 @@ pub(super) fn fetch() -> Result<(), String> {
 }
 
 /// Leaves a correct link in place, because a concurrent run may be using it.
-fn update_link(program: &Path, link: &Path) -> Result<(), String> {
+fn update_link(program: &Path, link: &Path) -> Result<()> {
     if fs::read_link(link).is_ok_and(|target| target == program) {
         return Ok(());
     }
     let _ = fs::remove_file(link);
-    std::os::unix::fs::symlink(program, link).map_err(|error| format!("cannot link {}: {error}", link.display()))
+    std::os::unix::fs::symlink(program, link).with_context(|| format!("cannot link {}", link.display()))
 }
 
 fn find_browser() -> Option<PathBuf> {

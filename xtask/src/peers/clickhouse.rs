@@ -2,6 +2,7 @@
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, python, staging_dir};
+use anyhow::Result;
 
 const VERSION: &str = "18.16.1";
 
@@ -38,7 +39,7 @@ const PACKAGES: &[&str] = &[
 ];
 
 /// Unpacks ClickHouse into `target/peers/clickhouse-<version>`, and fetches kazoo for its test.
-pub(crate) fn fetch() -> Result<(), String> {
+pub(crate) fn fetch() -> Result<()> {
     let name = format!("clickhouse-{VERSION}");
     let server = peer_dir(&name).join("usr/sbin/clickhouse-server");
     if !server.is_file() {

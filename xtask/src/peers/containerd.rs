@@ -2,11 +2,12 @@
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
+use anyhow::Result;
 
 const VERSION: &str = "1.6.20";
 
 /// Unpacks Debian's containerd, runc and CNI plugins into `target/peers/containerd-<version>`.
-pub(crate) fn fetch() -> Result<(), String> {
+pub(crate) fn fetch() -> Result<()> {
     let name = format!("containerd-{VERSION}");
     let dir = peer_dir(&name);
     if !dir.is_dir() {

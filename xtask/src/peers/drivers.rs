@@ -2,6 +2,7 @@
 
 use super::{commit_staging, go, peer_dir, staging_dir, zookeeper_c};
 use crate::shell::{root, run_quiet};
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -13,7 +14,7 @@ struct Driver {
     source: &'static str,
     /// The file that the compiler writes into the directory.
     output: &'static str,
-    compile: fn(source: &Path, output: &Path) -> Result<(), String>,
+    compile: fn(source: &Path, output: &Path) -> Result<()>,
 }
 
 const DRIVERS: [Driver; 4] = [
@@ -29,13 +30,12 @@ const DRIVERS: [Driver; 4] = [
 ];
 
 /// Compiles the drivers that are missing or out of date, continuing after failures.
-pub(super) fn build() -> Result<(), String> {
-    let failed: Vec<String> = DRIVERS.iter().filter_map(|driver| driver.build().err()).collect();
-    if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
+pub(super) fn build() -> Result<()> {
+    super::join_failures(DRIVERS.iter().map(Driver::build))
 }
 
 impl Driver {
-    fn build(&self) -> Result<(), String> {
+    fn build(&self) -> Result<()> {
         let source = root().join(self.source);
         if !source.is_file() {
             return Ok(());
@@ -51,21 +51,21 @@ impl Driver {
     }
 }
 
-fn compile_java(source: &Path, output: &Path) -> Result<(), String> {
+fn compile_java(source: &Path, output: &Path) -> Result<()> {
     let curator = peer_dir("curator-5.7.1");
-    let classpath = fs::read_to_string(curator.join("classpath"))
-        .map_err(|error| format!("cannot read {}/classpath: {error}", curator.display()))?;
+    let classpath =
+        fs::read_to_string(curator.join("classpath")).with_context(|| format!("cannot read {}/classpath", curator.display()))?;
     let jars: Vec<String> = classpath.lines().map(|jar| curator.join(jar).display().to_string()).collect();
     let dir = output.parent().expect("the output is in a directory");
     run_quiet(Command::new(peer_dir("java").join("bin/javac")).args(["-cp", &jars.join(":"), "-d"]).arg(dir).arg(source))
 }
 
-fn compile_c(source: &Path, output: &Path) -> Result<(), String> {
+fn compile_c(source: &Path, output: &Path) -> Result<()> {
     let mut cc = Command::new("cc");
     cc.args(zookeeper_c::compiler_flags()).arg("-o").arg(output).arg(source);
     run_quiet(cc.args(zookeeper_c::libraries()).arg("-lm"))
 }
 
-fn compile_go(source: &Path, output: &Path) -> Result<(), String> {
+fn compile_go(source: &Path, output: &Path) -> Result<()> {
     run_quiet(go::command().args(["build", "-ldflags=-s", "-o"]).arg(output).arg(source))
 }

@@ -2,6 +2,7 @@
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
+use anyhow::{Context, Result, bail};
 use std::path::PathBuf;
 
 /// An upstream binary that the tests use.
@@ -35,7 +36,7 @@ impl Peer {
     }
 }
 
-pub(super) fn fetch() -> Result<(), String> {
+pub(super) fn fetch() -> Result<()> {
     for suite in ["trixie", "bookworm"] {
         let mut apt = None;
         for peer in PEERS.iter().filter(|peer| peer.suite == suite) {
@@ -53,14 +54,14 @@ pub(super) fn fetch() -> Result<(), String> {
     Ok(())
 }
 
-fn unpack(peer: &Peer, apt: &Apt) -> Result<(), String> {
+fn unpack(peer: &Peer, apt: &Apt) -> Result<()> {
     let name = peer.dir_name();
     let staging = staging_dir(&name)?;
     apt.unpack(peer.version, &[peer.package], &staging)?;
     if !staging.join(peer.program).is_file() {
-        return Err(format!("peers: package {} does not contain {}", peer.package, peer.program));
+        bail!("peers: package {} does not contain {}", peer.package, peer.program);
     }
     let link = staging.join(peer.name);
-    std::os::unix::fs::symlink(peer.program, &link).map_err(|error| format!("cannot link {}: {error}", link.display()))?;
+    std::os::unix::fs::symlink(peer.program, &link).with_context(|| format!("cannot link {}", link.display()))?;
     commit_staging(&name)
 }

@@ -2,6 +2,7 @@
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
+use anyhow::Result;
 use std::process::Command;
 
 const NAME: &str = "go-1.24";
@@ -30,7 +31,7 @@ const PACKAGES: [&str; 17] = [
 ];
 
 /// Unpacks the packages into `target/peers/go-1.24`.
-pub(crate) fn fetch() -> Result<(), String> {
+pub(crate) fn fetch() -> Result<()> {
     if !peer_dir(NAME).join(GO).is_file() {
         println!("peers: fetching Go {VERSION}, go-zookeeper and clientv3 from Debian trixie");
         Apt::open("trixie")?.unpack(VERSION, &PACKAGES, &staging_dir(NAME)?)?;

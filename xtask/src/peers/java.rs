@@ -3,6 +3,7 @@
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
 use crate::shell::{exists, run_quiet};
+use anyhow::{Context, Result, anyhow};
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use std::process::Command;
 const VERSION: u32 = 17;
 
 /// Makes `target/peers/java` a Java home.
-pub(super) fn fetch() -> Result<(), String> {
+pub(super) fn fetch() -> Result<()> {
     let home = peer_dir("java");
     if home.join("bin/javac").is_file() {
         println!("peers: JDK is ready at {}", home.display());
@@ -20,11 +21,11 @@ pub(super) fn fetch() -> Result<(), String> {
     }
     let _ = fs::remove_file(&home);
     if let Some(installed) = installed() {
-        symlink(&installed, &home).map_err(|error| format!("cannot link {}: {error}", home.display()))?;
+        symlink(&installed, &home).with_context(|| format!("cannot link {}", home.display()))?;
     } else {
         println!("peers: fetching JDK {VERSION} from Debian bookworm");
         unpack().map_err(|error| {
-            format!("{error}\npeers: alternatively, install JDK {VERSION} or newer (Debian: default-jdk-headless)")
+            anyhow!("{error:#}\npeers: alternatively, install JDK {VERSION} or newer (Debian: default-jdk-headless)")
         })?;
     }
     println!("peers: JDK is ready at {}", home.display());
@@ -45,35 +46,35 @@ fn installed() -> Option<PathBuf> {
     (version >= VERSION && home.join("bin/javac").is_file()).then_some(home)
 }
 
-fn unpack() -> Result<(), String> {
+fn unpack() -> Result<()> {
     let jdk = format!("java-{VERSION}");
     let staging = staging_dir(&jdk)?;
     let packages = [format!("openjdk-{VERSION}-jre-headless"), format!("openjdk-{VERSION}-jdk-headless")];
     Apt::open("bookworm")?.unpack(&VERSION.to_string(), &[&packages[0], &packages[1]], &staging)?;
     let homes = staging.join("usr/lib/jvm");
     let name = fs::read_dir(&homes)
-        .map_err(|error| format!("cannot read {}: {error}", homes.display()))?
+        .with_context(|| format!("cannot read {}", homes.display()))?
         .flatten()
         .map(|entry| entry.file_name())
         .find(|name| homes.join(name).join("bin/java").is_file())
-        .ok_or_else(|| format!("peers: no java binary found in {}", homes.display()))?;
+        .with_context(|| format!("peers: no java binary found in {}", homes.display()))?;
     commit_staging(&jdk)?;
     let home = peer_dir(&jdk).join("usr/lib/jvm").join(name);
     rebase_symlinks(&home, &peer_dir(&jdk))?;
-    symlink(&home, peer_dir("java")).map_err(|error| format!("cannot link {}: {error}", peer_dir("java").display()))?;
+    symlink(&home, peer_dir("java")).with_context(|| format!("cannot link {}", peer_dir("java").display()))?;
     run_quiet(Command::new(peer_dir("java").join("bin/java")).arg("-version"))
 }
 
 /// Redirects absolute symlinks into `root`, because Debian links a JDK's configuration to /etc.
-fn rebase_symlinks(dir: &Path, root: &Path) -> Result<(), String> {
-    let entries = fs::read_dir(dir).map_err(|error| format!("cannot read {}: {error}", dir.display()))?;
+fn rebase_symlinks(dir: &Path, root: &Path) -> Result<()> {
+    let entries = fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))?;
     for path in entries.flatten().map(|entry| entry.path()) {
         match fs::read_link(&path) {
             Ok(target) if target.is_absolute() => {
                 let rebased = root.join(target.strip_prefix("/").expect("an absolute path"));
                 fs::remove_file(&path)
                     .and_then(|()| symlink(rebased, &path))
-                    .map_err(|error| format!("cannot link {}: {error}", path.display()))?;
+                    .with_context(|| format!("cannot link {}", path.display()))?;
             }
             Err(_) if path.is_dir() => rebase_symlinks(&path, root)?,
             _ => {}

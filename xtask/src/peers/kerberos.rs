@@ -2,6 +2,7 @@
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
+use anyhow::{Result, bail};
 
 /// The upstream version, which is constant across Debian bookworm updates.
 const VERSION: &str = "1.20.1";
@@ -28,7 +29,7 @@ const PACKAGES: [&str; 17] = [
 ];
 
 /// Unpacks the packages into `target/peers/kerberos`.
-pub(super) fn fetch() -> Result<(), String> {
+pub(super) fn fetch() -> Result<()> {
     const NAME: &str = "kerberos";
     const KDC: &str = "usr/sbin/krb5kdc";
     if !peer_dir(NAME).join(KDC).is_file() {
@@ -36,7 +37,7 @@ pub(super) fn fetch() -> Result<(), String> {
         let staging = staging_dir(NAME)?;
         Apt::open("bookworm")?.unpack(VERSION, &PACKAGES, &staging)?;
         if !staging.join(KDC).is_file() {
-            return Err(format!("peers: package {} does not contain {KDC}", PACKAGES[0]));
+            bail!("peers: package {} does not contain {KDC}", PACKAGES[0]);
         }
         commit_staging(NAME)?;
     }

@@ -2,6 +2,7 @@
 
 use super::{commit_staging, peer_dir, staging_dir};
 use crate::shell::{exists, root, run_quiet};
+use anyhow::{Context, Result, bail};
 use std::fs;
 use std::process::Command;
 
@@ -13,11 +14,11 @@ const PACKAGES: [(&str, &str, &str); 3] = [
 ];
 
 /// Installs etcd3, Playwright and TypeScript into `target/peers/node-*/node_modules`, for use with `NODE_PATH`.
-pub(super) fn fetch() -> Result<(), String> {
+pub(super) fn fetch() -> Result<()> {
     PACKAGES.into_iter().try_for_each(|(name, source, package)| fetch_one(name, source, package))
 }
 
-pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<(), String> {
+pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<()> {
     let source = root().join(source);
     if !source.join("package.json").is_file() {
         return Ok(());
@@ -26,14 +27,12 @@ pub(crate) fn fetch_one(name: &str, source: &str, package: &str) -> Result<(), S
         println!("peers: fetching npm package {package}");
         for program in ["node", "npm"] {
             if !exists(program) {
-                return Err(format!(
-                    "peers: npm package {package} requires {program}, which was not found (Debian: nodejs, npm)"
-                ));
+                bail!("peers: npm package {package} requires {program}, which was not found (Debian: nodejs, npm)");
             }
         }
         let staging = staging_dir(name)?;
         for file in ["package.json", "package-lock.json"] {
-            fs::copy(source.join(file), staging.join(file)).map_err(|error| format!("cannot copy {file}: {error}"))?;
+            fs::copy(source.join(file), staging.join(file)).with_context(|| format!("cannot copy {file}"))?;
         }
         run_quiet(
             Command::new("npm").args(["ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&staging),

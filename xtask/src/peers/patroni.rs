@@ -3,6 +3,7 @@
 use super::apt::Apt;
 use super::python::Library;
 use super::{commit_staging, peer_dir, staging_dir};
+use anyhow::{Result, bail};
 
 const PATRONI: Library = Library {
     name: "patroni",
@@ -28,7 +29,7 @@ const PACKAGES: [&str; 7] =
     ["postgresql-15", "postgresql-client-15", "libpq5", "libicu72", "libldap-2.5-0", "libsasl2-2", "libxml2"];
 
 /// Installs Patroni into `target/peers/patroni` and PostgreSQL into `target/peers/postgresql-<version>`.
-pub(super) fn fetch() -> Result<(), String> {
+pub(super) fn fetch() -> Result<()> {
     PATRONI.fetch()?;
     let name = format!("postgresql-{POSTGRESQL_VERSION}");
     let bin_dir = format!("usr/lib/postgresql/{POSTGRESQL_VERSION}/bin");
@@ -37,7 +38,7 @@ pub(super) fn fetch() -> Result<(), String> {
         let staging = staging_dir(&name)?;
         Apt::open("bookworm")?.unpack(POSTGRESQL_VERSION, &PACKAGES, &staging)?;
         if !staging.join(&bin_dir).join("postgres").is_file() {
-            return Err(format!("peers: package {} does not contain {bin_dir}/postgres", PACKAGES[0]));
+            bail!("peers: package {} does not contain {bin_dir}/postgres", PACKAGES[0]);
         }
         commit_staging(&name)?;
     }

@@ -2,11 +2,12 @@
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
+use anyhow::{Result, bail};
 
 const VERSION: &str = "2.42.0";
 
 /// Unpacks Debian's Prometheus into `target/peers/prometheus-<version>`.
-pub(super) fn fetch() -> Result<(), String> {
+pub(super) fn fetch() -> Result<()> {
     let name = format!("prometheus-{VERSION}");
     let program = peer_dir(&name).join("usr/bin/prometheus");
     if !program.is_file() {
@@ -14,7 +15,7 @@ pub(super) fn fetch() -> Result<(), String> {
         let staging = staging_dir(&name)?;
         Apt::open("bookworm")?.unpack(VERSION, &["prometheus"], &staging)?;
         if !staging.join("usr/bin/prometheus").is_file() {
-            return Err("peers: package prometheus does not contain usr/bin/prometheus".to_owned());
+            bail!("peers: package prometheus does not contain usr/bin/prometheus");
         }
         commit_staging(&name)?;
     }

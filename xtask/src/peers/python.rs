@@ -2,6 +2,7 @@
 
 use super::{commit_staging, peer_dir, staging_dir};
 use crate::shell::{exists, run_quiet};
+use anyhow::{Context, Result, bail};
 use std::process::Command;
 
 /// A Python package and its dependencies, installed for use with `PYTHONPATH`.
@@ -81,24 +82,23 @@ const LIBRARIES: [Library; 5] = [
     },
 ];
 
-pub(crate) fn fetch() -> Result<(), String> {
-    let failed: Vec<String> = LIBRARIES.iter().filter_map(|library| library.fetch().err()).collect();
-    if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
+pub(crate) fn fetch() -> Result<()> {
+    super::join_failures(LIBRARIES.iter().map(Library::fetch))
 }
 
 impl Library {
-    pub(crate) fn fetch(&self) -> Result<(), String> {
+    pub(crate) fn fetch(&self) -> Result<()> {
         let Library { name, marker, packages } = self;
         if !peer_dir(name).join(marker).is_file() {
             println!("peers: fetching {}", packages[0]);
             if !exists("python3") {
-                return Err(format!("peers: {name} requires python3 (3.8 or newer), which was not found"));
+                bail!("peers: {name} requires python3 (3.8 or newer), which was not found");
             }
             let staging = staging_dir(name)?;
             let mut pip = Command::new("python3");
             pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps", "--target"]);
             run_quiet(pip.arg(&staging).args(*packages))
-                .map_err(|error| format!("peers: cannot install {name} with pip (Debian: python3-pip): {error}"))?;
+                .with_context(|| format!("peers: cannot install {name} with pip (Debian: python3-pip)"))?;
             commit_staging(name)?;
         }
         println!("peers: {name} is ready at {}", peer_dir(name).display());

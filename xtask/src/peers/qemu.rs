@@ -3,13 +3,14 @@
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
 use crate::release::Architecture;
+use anyhow::Result;
 use std::path::Path;
 use std::process::Command;
 
 const VERSION: &str = "1:7.2";
 
 /// Returns a command that runs `program`, natively if possible.
-pub(crate) fn command(architecture: Architecture, program: &Path) -> Result<Command, String> {
+pub(crate) fn command(architecture: Architecture, program: &Path) -> Result<Command> {
     if architecture.is_host() {
         return Ok(Command::new(program));
     }

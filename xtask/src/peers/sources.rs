@@ -1,5 +1,6 @@
 //! Finds the host's Debian mirror in its apt configuration.
 
+use anyhow::{Context, Result, bail};
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,11 +16,11 @@ pub(super) struct Mirror {
 const KEYRING: &str = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
 /// Returns the host's configured mirror of the main Debian archive.
-pub(super) fn debian_mirror() -> Result<Mirror, String> {
+pub(super) fn debian_mirror() -> Result<Mirror> {
     let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
     let codename = release.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME=")).unwrap_or("").trim_matches('"');
     if !release.lines().any(|line| line.trim() == "ID=debian") {
-        return Err("peers: cannot find a Debian mirror: this host does not run Debian".to_owned());
+        bail!("peers: cannot find a Debian mirror: this host does not run Debian");
     }
     let found = files().iter().find_map(|path| {
         let text = fs::read_to_string(path).ok()?;
@@ -27,10 +28,10 @@ pub(super) fn debian_mirror() -> Result<Mirror, String> {
         entries.into_iter().find(|entry| entry.is_main_archive(codename))
     });
     let entry =
-        found.ok_or_else(|| format!("peers: cannot find a Debian mirror: apt's sources have no entry for {codename} main"))?;
+        found.with_context(|| format!("peers: cannot find a Debian mirror: apt's sources have no entry for {codename} main"))?;
     let keyring = entry.signed_by.map_or_else(|| PathBuf::from(KEYRING), PathBuf::from);
     if !keyring.is_file() {
-        return Err(format!("peers: Debian archive keyring not found at {}", keyring.display()));
+        bail!("peers: Debian archive keyring not found at {}", keyring.display());
     }
     Ok(Mirror { uri: entry.uri, keyring })
 }

@@ -4,6 +4,7 @@ use super::apt::Apt;
 use super::python::Library;
 use super::{commit_staging, go, node, peer_dir, staging_dir, zookeeper_c};
 use crate::shell::run_quiet;
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -42,7 +43,7 @@ const C_TESTS: [&str; 11] = [
 const SASL_SOURCES: [&str; 4] = ["zookeeper", "mt_adaptor", "zk_hashtable", "zk_sasl"];
 
 /// Requires the results of [`super::fetch`].
-pub(crate) fn fetch() -> Result<(), String> {
+pub(crate) fn fetch() -> Result<()> {
     ZUUL.fetch()?;
     prepare("zuul-tests", extract_zuul_tests)?;
     TOOZ.fetch()?;
@@ -52,7 +53,7 @@ pub(crate) fn fetch() -> Result<(), String> {
 }
 
 /// Makes `fill` populate the directory `name`, unless it exists.
-fn prepare(name: &str, fill: fn(&Path) -> Result<(), String>) -> Result<(), String> {
+fn prepare(name: &str, fill: fn(&Path) -> Result<()>) -> Result<()> {
     if !peer_dir(name).is_dir() {
         println!("peers: preparing {name}");
         fill(&staging_dir(name)?)?;
@@ -63,7 +64,7 @@ fn prepare(name: &str, fill: fn(&Path) -> Result<(), String>) -> Result<(), Stri
 }
 
 /// Only Zuul's source distribution contains the tests. They query the version of bubblewrap, and accept any 0.x.
-fn extract_zuul_tests(dir: &Path) -> Result<(), String> {
+fn extract_zuul_tests(dir: &Path) -> Result<()> {
     Apt::open("bookworm")?.unpack("0", &["bubblewrap"], dir)?;
 
     let mut pip = Command::new("python3");
@@ -77,21 +78,21 @@ fn extract_zuul_tests(dir: &Path) -> Result<(), String> {
 
 /// The tests wait for their servers with `FLWSrvr`, which cannot parse the version line of Java ZooKeeper 3.9.3 or of Quorate.
 /// The library is changed to accept that line; the tests are not changed.
-fn build_go_tests(dir: &Path) -> Result<(), String> {
+fn build_go_tests(dir: &Path) -> Result<()> {
     run_quiet(Command::new("cp").arg("-rT").arg(peer_dir(GO_ZOOKEEPER)).arg(dir))?;
 
     let path = dir.join("flw.go");
-    let source = fs::read_to_string(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
+    let source = fs::read_to_string(&path).with_context(|| format!("cannot read {}", path.display()))?;
     let source = source
         .replace(r"([A-Za-z0-9\.\-]+), built on (\d\d/\d\d/\d\d\d\d", r"([^,]+), built on (\d\d\d\d-\d\d-\d\d")
         .replace("01/02/2006", "2006-01-02");
-    fs::write(&path, source).map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    fs::write(&path, source).with_context(|| format!("cannot write {}", path.display()))?;
 
     run_quiet(go::command().args(["test", "-c", "-p=1", "-vet=off", "-o", "zk.test"]).current_dir(dir))
 }
 
 /// Builds `zktest` in a directory that can be moved, with the scripts that it calls.
-fn build_c_tests(dir: &Path) -> Result<(), String> {
+fn build_c_tests(dir: &Path) -> Result<()> {
     let client = peer_dir(C_CLIENT);
     let packages = ["libcppunit-dev", "libsasl2-dev", "libsasl2-2", "libsasl2-modules"];
     Apt::open("bookworm")?.unpack("1.15.1", &packages, dir)?;

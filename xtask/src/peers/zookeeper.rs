@@ -2,6 +2,7 @@
 
 use super::apt::Apt;
 use super::{commit_staging, peer_dir, staging_dir};
+use anyhow::{Context, Result, bail};
 use std::fs;
 use std::path::Path;
 
@@ -82,7 +83,7 @@ const JARS: [&str; 28] = [
     "servlet-api",
 ];
 
-pub(super) fn fetch() -> Result<(), String> {
+pub(super) fn fetch() -> Result<()> {
     for bundle in &BUNDLES {
         let name = format!("{}-{}", bundle.name, bundle.version);
         if !peer_dir(&name).join("classpath").is_file() {
@@ -99,15 +100,15 @@ pub(super) fn fetch() -> Result<(), String> {
 }
 
 /// Writes one jar path per line, relative to `dir`.
-fn write_classpath(dir: &Path, bundle: &Bundle) -> Result<(), String> {
+fn write_classpath(dir: &Path, bundle: &Bundle) -> Result<()> {
     let mut lines = String::new();
     for jar in bundle.jars.iter().chain(&JARS) {
         let path = format!("usr/share/java/{jar}.jar");
         if !dir.join(&path).is_file() {
-            return Err(format!("peers: the packages for {} {} do not contain {path}", bundle.name, bundle.version));
+            bail!("peers: the packages for {} {} do not contain {path}", bundle.name, bundle.version);
         }
         lines.push_str(&path);
         lines.push('\n');
     }
-    fs::write(dir.join("classpath"), lines).map_err(|error| format!("cannot write {}/classpath: {error}", dir.display()))
+    fs::write(dir.join("classpath"), lines).with_context(|| format!("cannot write {}/classpath", dir.display()))
 }

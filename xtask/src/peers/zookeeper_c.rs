@@ -10,6 +10,7 @@
 use super::apt::Apt;
 use super::{commit_staging, create_dir, peer_dir, staging_dir};
 use crate::shell::run_quiet;
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -55,7 +56,7 @@ const CONFIG: &str = "\
 ";
 
 /// Builds the library. Requires Java and ZooKeeper's jars, which generate the message types.
-pub(crate) fn fetch() -> Result<(), String> {
+pub(crate) fn fetch() -> Result<()> {
     if !peer_dir(NAME).join(LIBRARY).is_file() {
         println!("peers: building ZooKeeper's C client {VERSION} from the source package of Debian trixie");
         let staging = staging_dir(NAME)?;
@@ -81,10 +82,10 @@ pub(crate) fn libraries() -> [PathBuf; 3] {
     [dir.join(LIBRARY), openssl.join("libssl.a"), openssl.join("libcrypto.a")]
 }
 
-fn generate(dir: &Path) -> Result<(), String> {
+fn generate(dir: &Path) -> Result<()> {
     let generated = dir.join("generated");
     create_dir(&generated)?;
-    fs::write(generated.join("config.h"), CONFIG).map_err(|error| format!("cannot write config.h: {error}"))?;
+    fs::write(generated.join("config.h"), CONFIG).context("cannot write config.h")?;
 
     let mut jute = Command::new(peer_dir("java").join("bin/java"));
     jute.arg("-cp").arg(peer_dir(&format!("zookeeper-{VERSION}")).join("usr/share/java/zookeeper-jute.jar"));
@@ -92,14 +93,14 @@ fn generate(dir: &Path) -> Result<(), String> {
     run_quiet(jute.arg(dir.join("source/zookeeper-jute/src/main/resources/zookeeper.jute")).current_dir(generated))
 }
 
-fn compile(dir: &Path) -> Result<(), String> {
+fn compile(dir: &Path) -> Result<()> {
     let objects = dir.join("objects");
     create_dir(&objects)?;
     let mut cc = Command::new("cc");
     cc.args(["-c", "-w"]).args(compiler_flags_in(dir)).arg(dir.join("generated/zookeeper.jute.c"));
     run_quiet(cc.args(SOURCES.map(|name| dir.join(CLIENT).join(format!("src/{name}.c")))).current_dir(&objects))?;
 
-    let files = fs::read_dir(&objects).map_err(|error| format!("cannot read {}: {error}", objects.display()))?;
+    let files = fs::read_dir(&objects).with_context(|| format!("cannot read {}", objects.display()))?;
     run_quiet(Command::new("ar").arg("rcs").arg(dir.join(LIBRARY)).args(files.flatten().map(|file| file.path())))
 }
 

@@ -2,6 +2,7 @@
 
 use super::table::{STAGES, Stage};
 use crate::dist;
+use anyhow::{Context, Result, anyhow, bail};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -50,7 +51,7 @@ pub(super) struct Options {
 }
 
 impl Options {
-    pub(super) fn parse(arguments: &[String]) -> Result<(Vec<&'static Stage>, Options), String> {
+    pub(super) fn parse(arguments: &[String]) -> Result<(Vec<&'static Stage>, Options)> {
         let mut stages: Vec<&Stage> = Vec::new();
         let mut options = Options {
             length: Length::Full,
@@ -76,24 +77,24 @@ impl Options {
         }
 
         if options.resumes && !(options.values.is_empty() && options.chart.is_empty()) {
-            return Err("--resume runs the stages as the gate does: omit it, or the stages' options".to_owned());
+            bail!("--resume runs the stages as the gate does: omit it, or the stages' options");
         }
         Ok((stages, options))
     }
 
-    fn set(&mut self, stage: &str, option: &str, value: &str) -> Result<(), String> {
-        let invalid = |reason: String| format!("invalid {option} {value:?}: {reason}");
-        let file = || std::fs::canonicalize(value).map_err(|error| invalid(error.to_string()));
+    fn set(&mut self, stage: &str, option: &str, value: &str) -> Result<()> {
+        let invalid = || format!("invalid {option} {value:?}");
+        let file = || std::fs::canonicalize(value).with_context(invalid);
         match option {
             "--binary" if stage == "architectures" => self.other_binary = Some(file()?),
             "--binary" => self.binary = file()?.into(),
-            "--seed" => self.seed = parse_number(value).map_err(invalid)?,
-            "--for" => self.length = Length::Soak(parse_duration(value).map_err(invalid)?),
+            "--seed" => self.seed = parse_number(value).with_context(invalid)?,
+            "--for" => self.length = Length::Soak(parse_duration(value).with_context(invalid)?),
             _ => {
                 let found = STAGE_OPTIONS.iter().find(|(name, stages, _)| *name == option && stages.contains(&stage));
                 let (name, _, values) =
-                    found.ok_or(format!("unexpected option {option}: see `cargo xtask help` for each stage's"))?;
-                values.check(value).map_err(invalid)?;
+                    found.with_context(|| format!("unexpected option {option}: see `cargo xtask help` for each stage's"))?;
+                values.check(value).with_context(invalid)?;
                 self.values.insert(name, value.to_owned());
             }
         }
@@ -101,7 +102,7 @@ impl Options {
     }
 
     /// The binary under test. By default, it is a release build of HEAD as of the first call.
-    pub(super) fn binary(&self) -> Result<PathBuf, String> {
+    pub(super) fn binary(&self) -> Result<PathBuf> {
         let binary = self.binary.get().cloned().map_or_else(dist::binary, Ok)?;
         Ok(self.binary.get_or_init(|| binary).clone())
     }
@@ -124,39 +125,42 @@ impl Options {
 }
 
 impl Values {
-    fn check(&self, value: &str) -> Result<(), String> {
+    fn check(&self, value: &str) -> Result<()> {
         match self {
             Values::Number => parse_number(value).map(drop),
             Values::AnyOf(names) if !value.split(',').all(|name| names.contains(&name)) => {
-                Err(format!("expected any of {}", names.join(",")))
+                Err(anyhow!("expected any of {}", names.join(",")))
             }
             _ => Ok(()),
         }
     }
 }
 
-fn find_stage(name: &str) -> Result<&'static Stage, String> {
+fn find_stage(name: &str) -> Result<&'static Stage> {
     let names: Vec<&str> = STAGES.iter().map(|stage| stage.name).collect();
-    STAGES.iter().find(|stage| stage.name == name).ok_or(format!("unknown stage {name:?}: expected any of {}", names.join(", ")))
+    STAGES
+        .iter()
+        .find(|stage| stage.name == name)
+        .with_context(|| format!("unknown stage {name:?}: expected any of {}", names.join(", ")))
 }
 
-fn parse_number(text: &str) -> Result<u32, String> {
+fn parse_number(text: &str) -> Result<u32> {
     text.parse()
         .ok()
         .filter(|number| (1..=NUMBER_MAX).contains(number))
-        .ok_or(format!("expected a number from 1 to {NUMBER_MAX}"))
+        .with_context(|| format!("expected a number from 1 to {NUMBER_MAX}"))
 }
 
-fn parse_duration(text: &str) -> Result<Duration, String> {
+fn parse_duration(text: &str) -> Result<Duration> {
     let parse = |(suffix, seconds)| Some(Duration::from_secs(seconds) * parse_number(text.strip_suffix(suffix)?).ok()?);
-    [('s', 1), ('m', 60), ('h', 3_600)].into_iter().find_map(parse).ok_or("expected a duration such as 90s, 30m or 2h".to_owned())
+    [('s', 1), ('m', 60), ('h', 3_600)].into_iter().find_map(parse).context("expected a duration such as 90s, 30m or 2h")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parse(line: &str) -> Result<(Vec<&'static str>, Options), String> {
+    fn parse(line: &str) -> Result<(Vec<&'static str>, Options)> {
         let (stages, options) = Options::parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())?;
         Ok((stages.iter().map(|stage| stage.name).collect(), options))
     }

@@ -8,9 +8,10 @@ use crate::stages::{Stages, TestResults};
 use crate::test::{self, LONG_EFFORT, PROCESSES, SHORT_EFFORT, UNDER_LOAD};
 use crate::test_run::cargo_test;
 use crate::{chart, explore, fuzz, incidents, mutants, node_project, other_builds, sim, standalone};
+use anyhow::Result;
 use std::process::Command;
 
-type Outcome = Result<TestResults, String>;
+type Outcome = Result<TestResults>;
 
 pub(super) struct Stage {
     pub(super) name: &'static str,

@@ -3,13 +3,14 @@
 //! The check is textual: it follows `crate::` and `super::` paths outside of comments and tests.
 
 use crate::shell::{read, root};
+use anyhow::{Result, bail};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::process::Command;
 
 type Imports = BTreeMap<String, BTreeSet<String>>;
 
-pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
+pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
     for directory in ["crates/etcd/server/src", "crates/zookeeper/server/src"] {
         let path = root().join(directory);
         let files = read(Command::new("git").args(["ls-files", "*.rs"]).current_dir(&path))?;
@@ -20,7 +21,7 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
             imports.entry(module.clone()).or_default().extend(imported_modules(&source).filter(|import| *import != module));
         }
         if imports.is_empty() {
-            return Err(format!("no source files found in {directory}"));
+            bail!("no source files found in {directory}");
         }
         let cycle = cyclic_modules(imports);
         if !cycle.is_empty() {

@@ -1,6 +1,7 @@
 //! Style checks for tracked files.
 
 use crate::shell::{read, root};
+use anyhow::Result;
 use std::fs;
 use std::process::Command;
 
@@ -25,7 +26,7 @@ const MACHINE_SPECIFIC: [&str; 8] = [
 const REQUIRED_FILES: [&str; 7] =
     ["README.md", "ARCHITECTURE.md", "STYLE.md", "CONTRIBUTING.md", "CHANGELOG.md", "COMPATIBILITY.md", "LICENSE"];
 
-pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
+pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
     for page in REQUIRED_FILES {
         if !root().join(page).is_file() {
             errors.push(format!("{page} is missing"));

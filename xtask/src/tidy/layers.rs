@@ -1,6 +1,7 @@
 //! Checks the dependencies between crates against the layers in ARCHITECTURE.md. A crate's directory determines its layer.
 
 use crate::shell::{metadata, root};
+use anyhow::Result;
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -23,7 +24,7 @@ const PURE: [&str; 11] = [
 /// The feature that only a dev-dependency may enable.
 const TEST_FEATURE: &str = "test-hooks";
 
-pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
+pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
     let metadata = metadata()?;
     for package in items(&metadata["packages"]) {
         let name = package["name"].as_str().unwrap_or_default();

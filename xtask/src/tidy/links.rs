@@ -1,11 +1,12 @@
 //! Checks that relative Markdown links point to existing files and headings.
 
 use crate::shell::{read, root};
+use anyhow::Result;
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
-pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
+pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
     let tracked =
         read(Command::new("git").args(["ls-files", "--cached", "--others", "--exclude-standard", "*.md"]).current_dir(root()))?;
     let text = |path: &str| Some((PathBuf::from(path), std::fs::read_to_string(root().join(path)).ok()?));

@@ -2,10 +2,11 @@
 //! the entries against the binary.
 
 use crate::shell::root;
+use anyhow::{Context, Result};
 use std::fs;
 
-pub(super) fn check(errors: &mut Vec<String>) -> Result<(), String> {
-    let text = |path: &str| fs::read_to_string(root().join(path)).map_err(|error| format!("cannot read {path}: {error}"));
+pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
+    let text = |path: &str| fs::read_to_string(root().join(path)).with_context(|| format!("cannot read {path}"));
     let page = text("docs/reference/etcd-rpcs.md")?;
     for file in fs::read_dir(root().join("crates/etcd/wire/proto")).into_iter().flatten().flatten() {
         let file = fs::read_to_string(file.path()).unwrap_or_default();

@@ -1,7 +1,8 @@
 //! The command line of `quorate backup`.
 
 use crate::{PruneArgs, RecoverArgs, VerifyArgs};
-use archive::{Product, Result, Target};
+use anyhow::{Context, Result, anyhow};
+use archive::{Product, Target};
 use clap::{Args, Subcommand};
 use etcd_client::OutputArgs;
 use jiff::Timestamp;
@@ -100,8 +101,8 @@ impl TargetArgs {
         match (self.point.to_time, self.point.to_revision, self.point.to_zxid, product) {
             (Some(time_ms), ..) => Ok(Target::Time(time_ms)),
             (_, Some(point), _, Product::Etcd) | (_, _, Some(point), Product::ZooKeeper) => Ok(Target::Point(point)),
-            (_, Some(_), ..) => Err("this is a ZooKeeper archive, which has no revisions; use --to-zxid".to_owned()),
-            (_, _, Some(_), _) => Err("this is an etcd archive, which has no zxids; use --to-revision".to_owned()),
+            (_, Some(_), ..) => Err(anyhow!("this is a ZooKeeper archive, which has no revisions; use --to-zxid")),
+            (_, _, Some(_), _) => Err(anyhow!("this is an etcd archive, which has no zxids; use --to-revision")),
             _ => Ok(Target::Latest),
         }
     }
@@ -114,7 +115,7 @@ pub fn parse_time(text: &str) -> Result<u64> {
 
 /// Parses a revision or a zxid.
 pub fn parse_point(text: &str) -> Result<u64> {
-    zxid(text).map_err(|_| "expected a revision such as 4711, or a zxid such as 0x100000002".to_owned())
+    zxid(text).map_err(|_| anyhow!("expected a revision such as 4711, or a zxid such as 0x100000002"))
 }
 
 fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
@@ -123,25 +124,26 @@ fn time_ms(text: &str, now: Timestamp) -> Result<u64> {
         Some(duration) => archive::parse_duration(duration).and_then(|duration| now.checked_sub(duration).ok()),
         None => text.parse().ok(),
     };
-    time.and_then(|time| u64::try_from(time.as_millisecond()).ok()).ok_or_else(|| {
-        "expected a time with its zone, such as 2026-03-01T14:05:00Z or \"2026-03-01 15:05+01:00\", or a duration such as \"10m ago\""
-            .to_owned()
-    })
+    let millis = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
+    millis.context(
+        "expected a time with its zone, such as 2026-03-01T14:05:00Z or \"2026-03-01 15:05+01:00\", or a duration such as \
+         \"10m ago\"",
+    )
 }
 
 pub(crate) fn duration(text: &str) -> Result<Duration> {
-    archive::parse_duration(text).ok_or_else(|| "expected a duration such as 90s, 10m or 1d".to_owned())
+    archive::parse_duration(text).context("expected a duration such as 90s, 10m or 1d")
 }
 
 fn process_id(text: &str) -> Result<u64> {
     let id = u64::from_str_radix(text.trim(), 16).ok().filter(|id| *id != 0);
-    id.ok_or_else(|| "expected the hexadecimal id after --member in the log of a member whose backup fails".to_owned())
+    id.context("expected the hexadecimal id after --member in the log of a member whose backup fails")
 }
 
 fn zxid(text: &str) -> Result<u64> {
     let lower = text.trim().to_ascii_lowercase();
     let parsed = lower.strip_prefix("0x").map_or_else(|| lower.parse(), |digits| u64::from_str_radix(digits, 16));
-    parsed.map_err(|_| "expected a zxid such as 0x100000002 or 4294967298".to_owned())
+    parsed.map_err(|_| anyhow!("expected a zxid such as 0x100000002 or 4294967298"))
 }
 
 #[cfg(test)]
@@ -154,7 +156,7 @@ mod tests {
         for (text, seconds) in
             [("10m ago", 999_400), ("1 day 2 hours ago", 906_400), ("1970-01-01 02:00+01:00", 3600), ("1970-01-01T00:00:01Z", 1)]
         {
-            assert_eq!(time_ms(text, now), Ok(seconds * 1000), "{text}");
+            assert_eq!(time_ms(text, now).unwrap(), seconds * 1000, "{text}");
         }
         for text in ["10m", "ago", "-10m ago", "2026-03-01T14:05:00", "1960-01-01T00:00:00Z", "yesterday"] {
             assert!(time_ms(text, now).is_err(), "{text}");

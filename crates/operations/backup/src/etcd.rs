@@ -1,14 +1,14 @@
 //! Replays an etcd archive into a temporary data file, and exports it in Go etcd's format.
 
 use crate::Export;
-use archive::{Loader, Machine, Restored, Result, StateHash};
+use anyhow::{Error, Result, anyhow};
+use archive::{Loader, Machine, ProductError, Restored, StateHash};
 use bytes::Bytes;
 use consensus::{Entry, HardState, StateMachine};
 use etcd_storage::layout::Layout;
 use etcd_storage::{DataFileCacheSizes, OpenOutcome, open_keyspace};
 use keyspace::{KeyValue, LOST_REVISIONS_MAX, Query, RangeCursor, RangeRequest, ValueStore, revision_after_restore};
 use runtime::clock::wall;
-use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use storage::{Disk, Identity, LogOptions};
 
@@ -27,13 +27,13 @@ pub(crate) struct EtcdMachine(etcd_storage::Machine);
 impl Loader for EtcdLoader {
     type Machine = EtcdMachine;
 
-    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<EtcdMachine> {
+    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<EtcdMachine, ProductError> {
         let _ = std::fs::remove_dir_all(&self.0);
         let (disk, sizes) = (Layout::current(&self.0).disk(Disk::real), DataFileCacheSizes::default());
-        let OpenOutcome::Blank(blank) = open_keyspace(disk, LogOptions::default(), sizes).map_err(text)? else {
-            return Err(format!("cannot empty {}", self.0.display()));
+        let OpenOutcome::Blank(blank) = open_keyspace(disk, LogOptions::default(), sizes)? else {
+            return Err(format!("cannot empty {}", self.0.display()).into());
         };
-        blank.restore_keyspace(Identity([0; 16]), HardState::default(), chunks, sizes).map(EtcdMachine).map_err(text)
+        Ok(EtcdMachine(blank.restore_keyspace(Identity([0; 16]), HardState::default(), chunks, sizes)?))
     }
 }
 
@@ -59,44 +59,50 @@ pub(crate) fn revision_bump<M>(restored: &Restored<M>) -> i64 {
 
 impl EtcdMachine {
     pub(crate) fn open_range(&self, request: RangeRequest) -> Result<RangeCursor> {
-        let (_, mut cursors) = self.0.read_view().begin_chunked(&Query::Range(request), 0).map_err(text)?;
+        let (_, mut cursors) = self.0.read_view().begin_chunked(&Query::Range(request), 0)?;
         Ok(cursors.pop().expect("one cursor per range"))
     }
 
     pub(crate) fn next_chunk(&self, cursor: &mut RangeCursor) -> Result<Vec<KeyValue>> {
         let view = self.0.read_view();
-        let chunk = view.next_chunk(cursor, CHUNK_BYTES).map_err(text)?;
-        if view.is_intact() { Ok(chunk) } else { Err("cannot read the temporary data file; check the disk of TMPDIR".to_owned()) }
+        let chunk = view.next_chunk(cursor, CHUNK_BYTES)?;
+        if view.is_intact() { Ok(chunk) } else { Err(anyhow!("cannot read the temporary data file; check the disk of TMPDIR")) }
     }
 
     fn flush(&mut self) -> Result<()> {
         while self.0.sweep(STEP_BUDGET) {}
         let batch = self.0.flush();
-        self.0.values().file().write(&batch).map_err(text)?;
+        self.0.values().file().write(&batch).map_err(Error::msg)?;
         self.0.flushed();
-        self.0.values_mut().take_error().map_or(Ok(()), |error| Err(text(error)))
+        match self.0.values_mut().take_error() {
+            Some(error) => Err(Error::msg(error)),
+            None => Ok(()),
+        }
     }
 }
 
 impl Machine for EtcdMachine {
-    fn apply(&mut self, entry: &Entry) -> Result<()> {
-        match etcd_wire::codec::decode(entry).map_err(text)?.command {
+    fn apply(&mut self, entry: &Entry) -> Result<(), ProductError> {
+        match etcd_wire::codec::decode(entry)?.command {
             // The client got the same error.
             Some(command) => drop(self.0.apply(entry.position, command, &mut Vec::new())),
             None => self.0.skip(entry.position),
         }
-        if self.0.values().waiting_bytes() >= FLUSH_BYTES { self.flush() } else { Ok(()) }
+        if self.0.values().waiting_bytes() >= FLUSH_BYTES {
+            self.flush()?;
+        }
+        Ok(())
     }
 
     fn point(&self) -> u64 {
         self.0.revision().cast_unsigned()
     }
 
-    fn hash_like(&mut self, recorded: &StateHash) -> Result<Option<u64>> {
+    fn hash_like(&mut self, recorded: &StateHash) -> Result<Option<u64>, ProductError> {
         if self.0.status().compacted != recorded.compacted {
             return Ok(None);
         }
-        let (mut state, view) = (self.0.begin_hash(0).map_err(text)?, self.0.read_view());
+        let (mut state, view) = (self.0.begin_hash(0)?, self.0.read_view());
         let hash = std::iter::repeat_with(|| view.hash_step(&mut state, STEP_BUDGET)).flatten().next();
         self.0.end_hash(state);
         Ok(hash.map(|hash| hash.hash.into()))
@@ -107,11 +113,7 @@ impl Export for EtcdMachine {
     fn export(mut self, dir: &Path) -> Result<PathBuf> {
         self.flush()?;
         let path = dir.join("snapshot.db");
-        etcd_migrate::export::write_snapshot_file(self.0.values().file(), &path).map_err(text)?;
+        etcd_migrate::export::write_snapshot_file(self.0.values().file(), &path).map_err(Error::msg)?;
         Ok(path)
     }
-}
-
-fn text(error: impl Display) -> String {
-    error.to_string()
 }

@@ -23,7 +23,7 @@ pub use recover::RecoverArgs;
 pub use restore::restore_file;
 pub use verify::VerifyArgs;
 
-use archive::Result;
+use anyhow::Result;
 use recover::RecoverError;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -45,8 +45,8 @@ pub fn run(command: &BackupCommand) -> ExitCode {
         BackupCommand::Verify(args) => verify::run(args),
         BackupCommand::Restore(args) => restore::run(args).map(|()| true),
         BackupCommand::Recover(args) => match recover::run(args) {
-            Err(error @ RecoverError::NotBack(_)) => return fail(&error.to_string(), EXIT_NOT_BACK),
-            result => result.map(|()| true).map_err(|error| error.to_string()),
+            Err(error @ RecoverError::NotBack(_)) => return fail(&error.into(), EXIT_NOT_BACK),
+            result => result.map(|()| true).map_err(Into::into),
         },
         BackupCommand::Snapshot(args) => requests::snapshot(args).map(|()| true),
         BackupCommand::Adopt(args) => requests::adopt(args).map(|()| true),
@@ -56,7 +56,7 @@ pub fn run(command: &BackupCommand) -> ExitCode {
     result.map_or_else(|error| fail(&error, error_code), |is_success| u8::from(!is_success).into())
 }
 
-fn fail(error: &str, code: u8) -> ExitCode {
-    eprintln!("quorate backup: {}", storage::escape_controls(&error.replace('\n', " "), &[]));
+fn fail(error: &anyhow::Error, code: u8) -> ExitCode {
+    eprintln!("quorate backup: {}", storage::escape_controls(&format!("{error:#}").replace('\n', " "), &[]));
     code.into()
 }

@@ -3,7 +3,8 @@
 use crate::args::ArchiveArgs;
 use crate::opened::Archive;
 use crate::output::{describe_point, moment_json, point_json, print};
-use archive::{Moment, Origin, Product, Range, Result};
+use anyhow::Result;
+use archive::{Moment, Origin, Product, Range};
 use serde_json::{Value, json};
 
 struct Output {

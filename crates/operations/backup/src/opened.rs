@@ -1,6 +1,7 @@
 //! An archive that a command reads while the members may write to it and delete from it.
 
-use archive::{Contents, Loader, Location, Product, Restored, Result, Store, Target, read_manifest};
+use anyhow::{Context, Result, bail};
+use archive::{Contents, Loader, Location, Product, Restored, Store, Target, read_manifest};
 use cli::progress::with_progress;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -18,7 +19,7 @@ pub(crate) struct Archive {
 }
 
 pub(crate) fn parse_location(url: &str) -> Result<Location> {
-    Location::parse(url).map_err(|error| format!("invalid archive: {error}"))
+    Location::parse(url).context("invalid archive")
 }
 
 impl Archive {
@@ -52,7 +53,7 @@ impl Archive {
                 while started.elapsed() < wait && read_manifest(&*self.store)?.generation() <= catalog.generation() {
                     std::thread::sleep(POLL_INTERVAL);
                 }
-                Ok::<(), String>(())
+                anyhow::Ok(())
             })?;
             extended = Some(self.read_again()?);
         }
@@ -74,8 +75,10 @@ impl Archive {
         let mut repeats = 0;
         loop {
             let oldest = catalog.ranges().first().map(|range| range.first);
-            if let Some(timeline) = timeline.filter(|timeline| !catalog.select_timeline(*timeline)) {
-                return Err(format!("the archive has no timeline {timeline}; `quorate backup list` shows the timelines"));
+            if let Some(timeline) = timeline
+                && !catalog.select_timeline(timeline)
+            {
+                bail!("the archive has no timeline {timeline}; `quorate backup list` shows the timelines");
             }
 
             let error =
@@ -88,11 +91,11 @@ impl Archive {
                 };
 
             // Retention may have deleted the base snapshot, which a later one can replace.
-            let Ok(contents) = self.read_again() else { return Err(error) };
+            let Ok(contents) = self.read_again() else { return Err(error.into()) };
             catalog = contents.catalog;
             repeats += 1;
             if repeats > REPEATS_MAX || catalog.ranges().first().map(|range| range.first) == oldest {
-                return Err(error);
+                return Err(error.into());
             }
         }
     }
@@ -100,7 +103,7 @@ impl Archive {
 
 fn read(location: &Location, store: &dyn Store) -> Result<Contents> {
     let contents = with_progress("listing the archive", || Contents::read(store))?;
-    contents.ok_or_else(|| format!("{location} contains no archive; pass the backup URL of the members"))
+    contents.with_context(|| format!("{location} contains no archive; pass the backup URL of the members"))
 }
 
 fn wall_ms() -> u64 {

@@ -3,7 +3,8 @@
 use crate::args::{ArchiveArgs, duration};
 use crate::opened::parse_location;
 use crate::output::print;
-use archive::{Result, format_duration};
+use anyhow::{Result, anyhow, bail};
+use archive::format_duration;
 use clap::Args;
 use cli::progress::with_progress;
 use serde_json::json;
@@ -30,7 +31,7 @@ pub(crate) fn run(args: &PruneArgs) -> Result<()> {
 
     let requested_ms = args.retention.map(|retention| u64::try_from(retention.as_millis()).unwrap_or(u64::MAX));
     if requested_ms > Some(manifest.retention_ms()) {
-        return Err(format!("the retention is only {current}. To lengthen it, change the members' setting"));
+        bail!("the retention is only {current}. To lengthen it, change the members' setting");
     }
     let pending_ms = requested_ms.or(manifest.pending_retention_ms());
 
@@ -38,7 +39,7 @@ pub(crate) fn run(args: &PruneArgs) -> Result<()> {
     let line = match pending_ms {
         None if args.yes => {
             let full = |error| {
-                format!("the archive may be full, and nothing was deleted: {error}. The retention is {current}. {ADVICE}")
+                anyhow!("the archive may be full, and nothing was deleted: {error}. The retention is {current}. {ADVICE}")
             };
             archive::probe(&*store).map_err(full)?;
             format!("The retention is {current}, and nothing was deleted. {ADVICE}.")

@@ -3,7 +3,8 @@
 use crate::args::{AdoptArgs, SnapshotArgs};
 use crate::opened::{Archive, parse_location};
 use crate::output::{describe_point, point_json, print};
-use archive::{Manifest, Result, Store, edit_manifest, read_manifest};
+use anyhow::{Context, Result, bail};
+use archive::{Manifest, Store, edit_manifest, read_manifest};
 use cli::progress::with_progress;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -20,7 +21,7 @@ pub(crate) fn snapshot(args: &SnapshotArgs) -> Result<()> {
     let request = || {
         let mut generation = 0;
         edit_manifest(store, |manifest| generation = manifest.request_base(archive.contents.catalog.missing_objects()))?;
-        Ok::<u64, String>(generation)
+        anyhow::Ok(generation)
     };
     let generation = request()?;
 
@@ -29,7 +30,7 @@ pub(crate) fn snapshot(args: &SnapshotArgs) -> Result<()> {
         if manifest.generation() != seen.0 {
             seen = (manifest.generation(), Instant::now());
         } else if seen.1.elapsed() > SILENCE_MIN.max(Duration::from_millis(manifest.lease_ms()) * SILENT_LEASES) {
-            return Err("no member writes to the archive; check the cluster and its logs. The request stays in place".to_owned());
+            bail!("no member writes to the archive; check the cluster and its logs. The request stays in place");
         }
 
         // A server without conditional writes can lose the request.
@@ -38,7 +39,7 @@ pub(crate) fn snapshot(args: &SnapshotArgs) -> Result<()> {
         }
         Ok(manifest.base_since(generation).zip(manifest.head()))
     })?;
-    let (base, head) = base.ok_or("the base snapshot is not complete yet; check the members' logs, or raise --timeout")?;
+    let (base, head) = base.context("the base snapshot is not complete yet; check the members' logs, or raise --timeout")?;
 
     let product = archive.product();
     let line = format!("Archived a base snapshot of {}", describe_point(product, head.timeline, base));
@@ -55,11 +56,11 @@ pub(crate) fn adopt(args: &AdoptArgs) -> Result<()> {
         if !manifest.is_offered() && !manifest.is_adopted_since(offered) {
             archive::offer(&*store, args.member)?;
         }
-        Ok(manifest.head().filter(|_| manifest.is_adopted_since(offered)))
+        Ok(if manifest.is_adopted_since(offered) { manifest.head() } else { None })
     })?;
-    let head = head.ok_or(
-        "the member has not taken the archive yet. It needs a leader and a write in its log, and its id changes when it restarts: \
-         take the latest command from its log",
+    let head = head.context(
+        "the member has not taken the archive yet. It needs a leader and a write in its log, and its id changes when it \
+         restarts: take the latest command from its log",
     )?;
 
     let line = format!("The member's cluster continues the archive on timeline {}", head.timeline);

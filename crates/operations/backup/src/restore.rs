@@ -6,7 +6,8 @@ use crate::etcd::{EtcdLoader, revision_bump, skip_later_timelines};
 use crate::opened::Archive;
 use crate::output::{point_json, print};
 use crate::zookeeper::{TreeLoader, epoch_floor_above};
-use archive::{Product, Restored, Result, Target};
+use anyhow::{Result, anyhow, bail};
+use archive::{Product, Restored, Target};
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
 use serde_json::Value;
@@ -22,7 +23,7 @@ pub fn restore_file(
 ) -> Result<Restored<PathBuf>> {
     let archive = Archive::open(url)?;
     if archive.product() != product {
-        return Err(format!("the archive is a backup of {}, not of {}", archive.product().name(), product.name()));
+        bail!("the archive is a backup of {}, not of {}", archive.product().name(), product.name());
     }
 
     let scratch = ScratchDir::beside(output)?;
@@ -37,10 +38,12 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<()> {
     let target = args.target.target(product)?;
 
     let check_absent = |path: &Path| match path.symlink_metadata() {
-        Ok(_) => Err(format!("{} exists; remove it, or choose another name with --output", path.display())),
+        Ok(_) => Err(anyhow!("{} exists; remove it, or choose another name with --output", path.display())),
         Err(_) => Ok(()),
     };
-    args.output.as_deref().map_or(Ok(()), check_absent)?;
+    if let Some(output) = &args.output {
+        check_absent(output)?;
+    }
     let scratch = args.output.as_deref().map_or_else(|| ScratchDir::inside(Path::new(".")), ScratchDir::beside)?;
 
     let restored = build(&archive, target, args.target.timeline, &scratch)?;

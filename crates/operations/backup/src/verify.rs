@@ -5,7 +5,8 @@ use crate::etcd::EtcdLoader;
 use crate::opened::{Archive, MANIFEST_LOST, REPEATS_MAX};
 use crate::output::{describe_point, moment_json, print};
 use crate::zookeeper::TreeLoader;
-use archive::{Product, Range, Result, VerifiedRange, format_duration};
+use anyhow::{Result, anyhow, bail};
+use archive::{Product, Range, VerifiedRange, format_duration};
 use clap::Args;
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
@@ -41,7 +42,7 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
     missing.extend(archive.contents.is_manifest_lost.then(|| MANIFEST_LOST.to_owned()));
     let is_intact = missing.is_empty() && verified.iter().all(|range| range.result.is_ok());
     if is_intact && outdated.is_none() && archive.contents.catalog.unrestorable_end().is_some() {
-        return Err("the archive has no base snapshot yet for its latest writes; try again when it is uploaded".to_owned());
+        bail!("the archive has no base snapshot yet for its latest writes; try again when it is uploaded");
     }
 
     let (mut lines, ranges): (Vec<String>, Vec<Value>) =
@@ -90,7 +91,7 @@ fn verify_retained(archive: &mut Archive) -> Result<Vec<VerifiedRange>> {
             return Ok(verified);
         }
     }
-    Err("the archive expires faster than it can be verified; raise the members' retention".to_owned())
+    Err(anyhow!("the archive expires faster than it can be verified; raise the members' retention"))
 }
 
 /// Returns the problem, if there is one. `started` is the time before the archive was read.
@@ -113,7 +114,7 @@ fn describe(product: Product, range: &VerifiedRange, is_replayed: bool) -> (Stri
         Ok(Some(point)) => ("ok", format!("the hash at {} matches the cluster's", product.point(*point))),
         Ok(None) if !is_replayed => ("ok", "the objects exist, and a sample is readable".to_owned()),
         Ok(None) => ("ok", "the checksums match; the cluster recorded no hash in this range".to_owned()),
-        Err(error) => ("damaged", error.clone()),
+        Err(error) => ("damaged", error.to_string()),
     };
 
     let last = describe_point(product, range.timeline, range.last);

@@ -1,7 +1,8 @@
 //! Replays a ZooKeeper archive into a tree, and exports it in Java's format.
 
 use crate::Export;
-use archive::{Loader, Machine, Result, StateHash};
+use anyhow::Result;
+use archive::{Loader, Machine, ProductError, StateHash};
 use bytes::Bytes;
 use consensus::{Entry, Position, StateMachine, WallTime};
 use std::path::{Path, PathBuf};
@@ -17,10 +18,10 @@ pub(crate) struct TreeMachine(Tree);
 impl Loader for TreeLoader {
     type Machine = TreeMachine;
 
-    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<TreeMachine> {
+    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<TreeMachine, ProductError> {
         // Without extended types, TTL nodes would look ephemeral.
         let settings = Settings { extended_types: true, ..Settings::default() };
-        Tree::restore_with(settings, chunks).map(TreeMachine).map_err(|error| error.to_string())
+        Ok(TreeMachine(Tree::restore_with(settings, chunks)?))
     }
 }
 
@@ -41,10 +42,10 @@ pub(crate) fn epoch_floor_above(zxid: u64) -> u64 {
 }
 
 impl Machine for TreeMachine {
-    fn apply(&mut self, entry: &Entry) -> Result<()> {
-        let txn = zookeeper_wire::txn::decode(&entry.data).map_err(|error| error.to_string())?;
+    fn apply(&mut self, entry: &Entry) -> Result<(), ProductError> {
+        let txn = zookeeper_wire::txn::decode(&entry.data)?;
         if txn.header.position != entry.position {
-            return Err(format!("its transaction has the zxid {:#x}", txn.header.position.zxid()));
+            return Err(format!("its transaction has the zxid {:#x}", txn.header.position.zxid()).into());
         }
         // The client got the same error.
         let _ = self.0.apply(entry.position, txn, &mut Vec::new());
@@ -59,14 +60,13 @@ impl Machine for TreeMachine {
         zookeeper_wire::txn::decode(&entry.data).ok()?.header.time.try_into().ok()
     }
 
-    fn hash_like(&mut self, _: &StateHash) -> Result<Option<u64>> {
+    fn hash_like(&mut self, _: &StateHash) -> Result<Option<u64>, ProductError> {
         Ok(Some(self.0.digest()))
     }
 }
 
 impl Export for TreeMachine {
     fn export(mut self, dir: &Path) -> Result<PathBuf> {
-        zookeeper_storage::write_snapshot(dir, self.0.applied(), self.0.detached_snapshot(CHUNK_BYTES))
-            .map_err(|error| error.to_string())
+        Ok(zookeeper_storage::write_snapshot(dir, self.0.applied(), self.0.detached_snapshot(CHUNK_BYTES))?)
     }
 }

@@ -42,7 +42,7 @@ impl Agent {
                     size_log.info(format!("the desired size is {}", sizes.desired));
                     self.sizes = sizes;
                 }
-                Err(error) => size_log.warn(format!("{error}; the desired size stays {}", self.sizes.desired)),
+                Err(error) => size_log.warn(format!("{error:#}; the desired size stays {}", self.sizes.desired)),
             }
             let needs_poll = self.pod.needs_poll();
             let poll = if needs_poll { self.poll(is_started).await } else { Poll::default() };
@@ -51,7 +51,7 @@ impl Agent {
             let action = self.pod.step(self.started.elapsed(), self.sizes, poll, server);
             // A full disk must not keep a member with data from starting, so an error is only logged.
             if let Err(error) = self.dir.set_marks(self.pod.marks()) {
-                marks_log.warn(error);
+                marks_log.warn(format!("{error:#}"));
             }
             publish(&self.pod, &self.server, &self.report);
             match self.pod.wait().zip(self.pod.problem()) {

@@ -1,5 +1,6 @@
 //! Command-line arguments. Each has a variable, so that a command in a pod needs none.
 
+use anyhow::{Context, Result};
 use archive::Target;
 use clap::{Args, Subcommand};
 use reconciler::PodNames;
@@ -82,8 +83,8 @@ pub struct SetArgs {
 }
 
 impl SetArgs {
-    pub(crate) fn names(&self) -> Result<(PodNames, u8), String> {
-        PodNames::parse(&self.name, &self.service)
+    pub(crate) fn names(&self) -> Result<(PodNames, u8)> {
+        Ok(PodNames::parse(&self.name, &self.service)?)
     }
 }
 
@@ -129,7 +130,7 @@ impl MemberArgs {
         format!("{time},{},{}", number(self.restore_to_point), number(self.restore_timeline))
     }
 
-    pub(crate) fn restore_target(&self) -> Result<Target, String> {
+    pub(crate) fn restore_target(&self) -> Result<Target> {
         match &self.restore_to_time {
             Some(time) => backup::parse_time(time).map(Target::Time),
             None => Ok(self.restore_to_point.map_or(Target::Latest, Target::Point)),
@@ -137,6 +138,6 @@ impl MemberArgs {
     }
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
-    archive::parse_duration(text).ok_or_else(|| "expected a duration such as 90s or 10m".to_owned())
+fn duration(text: &str) -> Result<Duration> {
+    archive::parse_duration(text).context("expected a duration such as 90s or 10m")
 }

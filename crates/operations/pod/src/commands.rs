@@ -4,6 +4,7 @@ use crate::args::SetArgs;
 use crate::poller::Poller;
 use crate::sizes;
 use crate::volume::PodDir;
+use anyhow::{Context, Result, anyhow, bail};
 use reconciler::{Lineage, PodNames, Poll, Probe, SIZE_MAX, Sizes, Volume, check_recovery, check_scale_down};
 use runtime::clock::random_u64;
 use std::path::Path;
@@ -16,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout for the pod's process to complete a recovery.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(600);
 
-pub(crate) fn status(args: &SetArgs) -> Result<ExitCode, String> {
+pub(crate) fn status(args: &SetArgs) -> Result<ExitCode> {
     let pods = Pods::new(args)?;
     let poll = pods.poll();
     pods.print(&poll);
@@ -30,15 +31,12 @@ pub(crate) fn status(args: &SetArgs) -> Result<ExitCode, String> {
         ready_leaders(&pods.poll()) > 1
     };
     if lineages.iter().any(|lineage| !lineage.is_compatible(lineages[0])) {
-        return Err(
+        bail!(
             "the ready pods form more than one cluster; stop the clients, and delete the volume claims and pods of all but one"
-                .to_owned(),
         );
     }
     if has_two_leaders {
-        return Err(
-            "two ready pods report that they lead, so they may form more than one cluster; compare their members".to_owned()
-        );
+        bail!("two ready pods report that they lead, so they may form more than one cluster; compare their members");
     }
     Ok(ExitCode::from(u8::from(!is_ready)))
 }
@@ -48,7 +46,7 @@ fn ready_leaders(poll: &Poll) -> usize {
     ready.filter(|report| report.server.as_ref().is_some_and(|server| server.is_leader)).count()
 }
 
-pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode, String> {
+pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode> {
     let (pods, started, mut last_reason) = (Pods::new(args)?, Instant::now(), String::new());
     loop {
         let poll = pods.poll();
@@ -58,10 +56,11 @@ pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode, String
         };
         if started.elapsed() >= timeout {
             pods.print(&poll);
-            return Err(format!(
+            bail!(
                 "the scale-down did not complete: {reason}. Repair the pods above and retry, or restore the old size with `helm rollback`; until then the cluster keeps trying"
-            ));
+            );
         }
+        let reason = reason.to_string();
         if last_reason != reason {
             println!("Waiting: {reason}");
             last_reason = reason;
@@ -70,7 +69,7 @@ pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode, String
     }
 }
 
-pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed: bool) -> Result<ExitCode, String> {
+pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed: bool) -> Result<ExitCode> {
     let pods = Pods::new(args)?;
     let (mut earlier, mut poll) = (pods.poll(), pods.poll());
     pods.print(&poll);
@@ -78,14 +77,14 @@ pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed:
         let ordinal = pods
             .names
             .ordinal(name.trim())
-            .ok_or_else(|| format!("invalid --lost {name:?}: expected a pod, such as {}", pods.names.pod(0)))?;
+            .with_context(|| format!("invalid --lost {name:?}: expected a pod, such as {}", pods.names.pod(0)))?;
         [&mut earlier, &mut poll].into_iter().for_each(|poll| poll.assume_lost(&pods.names, ordinal));
     }
     let checked = check_recovery(&pods.names, pods.ordinal, pods.sizes, [&earlier, &poll]);
-    let parent = checked.map_err(|rejection| format!("cannot recover: {}", rejection.describe(&pods.names)))?;
+    let parent = checked.map_err(|rejection| anyhow!("cannot recover: {}", rejection.describe(&pods.names)))?;
     let (name, dir) = (pods.names.pod(pods.ordinal), PodDir::create(dir)?);
     if dir.lineage()? != parent {
-        return Err(format!("--dir is not the directory of {name}; run the command in that pod"));
+        bail!("--dir is not the directory of {name}; run the command in that pod");
     }
     println!("\n{name} becomes the only member, and the other pods join it. Writes that it had not received are lost.");
     if !is_confirmed {
@@ -96,7 +95,7 @@ pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed:
     dir.request_recovery(lineage)?;
     while started.elapsed() < RECOVERY_TIMEOUT {
         if let Some(reason) = dir.recovery_failure() {
-            return Err(format!("cannot recover: {reason}"));
+            bail!("cannot recover: {reason}");
         }
         let poll = pods.poll();
         if poll.report(pods.ordinal).is_some_and(|report| report.volume == Volume::Data(lineage) && report.problem.is_none()) {
@@ -105,7 +104,7 @@ pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed:
         }
         sleep(POLL_INTERVAL);
     }
-    Err(format!("{name} does not serve clients yet; see its log"))
+    Err(anyhow!("{name} does not serve clients yet; see its log"))
 }
 
 struct Pods {
@@ -117,7 +116,7 @@ struct Pods {
 }
 
 impl Pods {
-    fn new(args: &SetArgs) -> Result<Pods, String> {
+    fn new(args: &SetArgs) -> Result<Pods> {
         let ((names, ordinal), sizes) = (args.names()?, sizes::read(args)?);
         Ok(Pods { names, ordinal, sizes, poller: Poller::new(args)?, runtime: Some(crate::run::runtime()?) })
     }

@@ -47,7 +47,7 @@ pub fn run(command: &PodCommand) -> ExitCode {
     result.unwrap_or_else(|error| fail(&error))
 }
 
-fn fail(error: &str) -> ExitCode {
-    eprintln!("quorate pod: {error}");
+fn fail(error: &anyhow::Error) -> ExitCode {
+    eprintln!("quorate pod: {error:#}");
     ExitCode::FAILURE
 }

@@ -2,13 +2,14 @@
 
 use crate::args::SetArgs;
 use crate::sizes;
+use anyhow::{Context, Result, anyhow};
 use futures_util::future::join_all;
 use reconciler::{PodNames, Poll, Probe, Report, SIZE_MAX};
 use resolver::{LookupError, Resolver};
 use runtime::http_client::get_once;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tls::{Connector, Settings};
+use tls::{Connector, Settings, TlsSetupError};
 use tokio::time::timeout;
 
 pub(crate) const REPORT_PATH: &str = "/pod";
@@ -19,20 +20,18 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum size of a report.
 const REPORT_BYTES_MAX: usize = 64 << 10;
 
-type Error = Box<dyn std::error::Error + Send + Sync>;
-
 pub(crate) struct Poller {
     names: PodNames,
     args: SetArgs,
     step_timeout: Duration,
     /// Argo CD runs `wait` before the CA file exists, so an error matters only once a pod does.
-    tls: Result<Option<Connector>, String>,
+    tls: Result<Option<Connector>, TlsSetupError>,
 }
 
 impl Poller {
-    pub(crate) fn new(args: &SetArgs) -> Result<Poller, String> {
+    pub(crate) fn new(args: &SetArgs) -> Result<Poller> {
         let settings = args.ca_file.clone().map(|ca_file| Settings { ca_file: Some(ca_file), ..Settings::default() });
-        let tls = settings.map(|settings| Connector::new(settings, None)).transpose().map_err(|error| error.to_string());
+        let tls = settings.map(|settings| Connector::new(settings, None)).transpose();
         Ok(Poller { names: args.names()?.0, args: args.clone(), step_timeout: STEP_TIMEOUT_MIN, tls })
     }
 
@@ -40,8 +39,12 @@ impl Poller {
         self.step_timeout = self.step_timeout.max(step_timeout);
     }
 
-    pub(crate) fn check_tls(&self) -> Result<(), String> {
-        self.tls.as_ref().map(drop).map_err(String::clone)
+    pub(crate) fn check_tls(&self) -> Result<()> {
+        self.tls().map(drop)
+    }
+
+    fn tls(&self) -> Result<Option<Connector>> {
+        self.tls.as_ref().cloned().map_err(|error| anyhow!("{error}"))
     }
 
     /// Polls all pods at once. `own` takes the place of the pod that it names.
@@ -55,23 +58,26 @@ impl Poller {
             let addresses = match in_time(self.step_timeout, self.resolve(&host, ordinal < pods)).await {
                 Ok(addresses) if addresses.is_empty() => return Probe::Absent,
                 Ok(addresses) => addresses,
-                Err(reason) if ordinal < pods => return Probe::Unreachable(format!("cannot resolve its name: {reason}")),
+                Err(error) if ordinal < pods => return Probe::Unreachable(format!("cannot resolve its name: {error:#}")),
                 Err(_) => return Probe::Absent,
             };
-            in_time(self.step_timeout, self.fetch(&host, addresses)).await.map_or_else(Probe::Unreachable, Probe::Responded)
+            match in_time(self.step_timeout, self.fetch(&host, addresses)).await {
+                Ok(report) => Probe::Responded(report),
+                Err(error) => Probe::Unreachable(format!("{error:#}")),
+            }
         });
         Poll::new(&self.names, join_all(probes).await)
     }
 
     /// Uses a new connection, because an old one could lead to a pod that has been replaced.
-    async fn fetch(&self, host: &str, addresses: Vec<SocketAddr>) -> Result<Report, Error> {
-        let tls = self.tls.clone()?;
+    async fn fetch(&self, host: &str, addresses: Vec<SocketAddr>) -> Result<Report> {
+        let tls = self.tls()?;
         let body = get_once(host, addresses, tls, REPORT_PATH, REPORT_BYTES_MAX).await?;
-        Ok(serde_json::from_slice(&body).map_err(|error| format!("invalid report: {error}"))?)
+        serde_json::from_slice(&body).context("invalid report")
     }
 
     /// Returns no address only if DNS denies that the name exists. While DNS fails, an expected pod keeps its last addresses.
-    async fn resolve(&self, host: &str, is_expected: bool) -> Result<Vec<SocketAddr>, Error> {
+    async fn resolve(&self, host: &str, is_expected: bool) -> Result<Vec<SocketAddr>> {
         let (resolver, port) = (Resolver::system(), self.args.port);
         let absolute = format!("{host}.");
         let found = if is_expected { resolver.resolve(&absolute, port).await } else { resolver.lookup(&absolute, port).await };
@@ -93,7 +99,6 @@ impl Poller {
     }
 }
 
-async fn in_time<T>(limit: Duration, step: impl Future<Output = Result<T, Error>>) -> Result<T, String> {
-    let result = timeout(limit, step).await.map_err(|_| format!("no response within {} s", limit.as_secs()))?;
-    result.map_err(|error| error.to_string())
+async fn in_time<T>(limit: Duration, step: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(limit, step).await.map_err(|_| anyhow!("no response within {} s", limit.as_secs()))?
 }

@@ -2,6 +2,7 @@
 
 use crate::args::MemberArgs;
 use crate::poller::REPORT_PATH;
+use anyhow::{Context, Result, anyhow, bail};
 use hyper::body::Incoming;
 use hyper::{Request, Response, StatusCode};
 use reconciler::Report;
@@ -25,20 +26,20 @@ pub(crate) struct PodState {
 }
 
 /// Binds the port, and serves it on the current runtime.
-pub(crate) fn open(args: &MemberArgs, pod: PodState) -> Result<(), String> {
+pub(crate) fn open(args: &MemberArgs, pod: PodState) -> Result<()> {
     let tls = match (&args.cert_file, &args.key_file, &args.set.ca_file) {
         (Some(certificate), Some(key), _) => {
             let identity = Some(CertificateAndKeyPaths { certificate: certificate.clone(), key: key.clone() });
-            let thread = HandshakeThread::start("pod").map_err(|error| format!("cannot start a thread: {error}"))?;
-            Some(Acceptor::new(Settings { identity, ..Settings::default() }, thread).map_err(|error| error.to_string())?)
+            let thread = HandshakeThread::start("pod").context("cannot start a thread")?;
+            Some(Acceptor::new(Settings { identity, ..Settings::default() }, thread)?)
         }
-        (_, _, Some(_)) => return Err("--ca-file makes the pods use TLS; also set --cert-file and --key-file".to_owned()),
+        (_, _, Some(_)) => bail!("--ca-file makes the pods use TLS; also set --cert-file and --key-file"),
         _ => None,
     };
 
     let port = args.set.port;
     let listener = cli::socket::bind((Ipv6Addr::UNSPECIFIED, port).into(), false).and_then(|socket| socket.listen(BACKLOG));
-    let listener = listener.map_err(|error| format!("cannot listen on port {port}: {error}; choose another with --port"))?;
+    let listener = listener.map_err(|error| anyhow!("cannot listen on port {port}: {error}; choose another with --port"))?;
 
     let policy = ConnectionPolicy::SingleRequest { timeout: CONNECTION_TIMEOUT };
     tokio::spawn(accept_with(listener, PortSettings { tls, connections_max: CONNECTIONS_MAX, policy }, Arc::new(pod)));

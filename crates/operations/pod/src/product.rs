@@ -2,6 +2,7 @@
 
 use crate::run::{restart_after, set_aside};
 use crate::volume::PodDir;
+use anyhow::{Context, Error, Result};
 use archive::{BackupSettings, Restored};
 use etcd_migrate::restore::{RestoreOptions, RestoreTarget};
 use etcd_server::ManagedSettings;
@@ -28,12 +29,12 @@ pub(crate) trait Product {
     fn timer(&self) -> Duration;
     fn has_peer_tls(&self) -> bool;
     fn backup(&self) -> Option<&BackupSettings>;
-    fn has_data(&self) -> Result<bool, String>;
+    fn has_data(&self) -> Result<bool>;
     /// Makes the stopped member the only one. Safe to repeat.
-    fn recover(&self) -> Result<(), String>;
-    fn configure(&mut self, start: &Start) -> Result<(), String>;
+    fn recover(&self) -> Result<()>;
+    fn configure(&mut self, start: &Start) -> Result<()>;
     /// Creates the data directory of a new cluster's only member, which reuses no revision or zxid of the archive.
-    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<(), String>;
+    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<()>;
     fn serve(self, management: Management, dir: &PodDir) -> ExitCode;
 
     fn data(&self) -> PathBuf {
@@ -53,11 +54,10 @@ impl Etcd {
     }
 }
 
-fn read_password(path: &Path) -> Result<String, String> {
-    let bytes =
-        cli::text::read(path).map_err(|error| format!("cannot read the root password from {}: {error}", path.display()))?;
+fn read_password(path: &Path) -> Result<String> {
+    let bytes = cli::text::read(path).with_context(|| format!("cannot read the root password from {}", path.display()))?;
     let password = String::from_utf8(bytes).map(|text| text.trim_end_matches(['\r', '\n']).to_owned());
-    password.ok().filter(|password| (1..=PASSWORD_BYTES_MAX).contains(&password.len())).ok_or_else(|| {
+    password.ok().filter(|password| (1..=PASSWORD_BYTES_MAX).contains(&password.len())).with_context(|| {
         format!("invalid root password in {}: expected 1 to {PASSWORD_BYTES_MAX} bytes of UTF-8 text", path.display())
     })
 }
@@ -83,23 +83,23 @@ impl Product for Etcd {
         self.config.backup.as_ref()
     }
 
-    fn has_data(&self) -> Result<bool, String> {
+    fn has_data(&self) -> Result<bool> {
         // An interrupted import of Go etcd's data can leave the directory without either form.
-        let data_dir = std::path::absolute(self.data_dir()).map_err(|error| error.to_string())?;
-        etcd_migrate::import::resume(&data_dir).map_err(|error| error.to_string())?;
-        let contents = etcd_migrate::data_dir::inspect_data_dir(&data_dir).map_err(|error| error.to_string())?;
+        let data_dir = std::path::absolute(self.data_dir())?;
+        etcd_migrate::import::resume(&data_dir).map_err(Error::msg)?;
+        let contents = etcd_migrate::data_dir::inspect_data_dir(&data_dir)?;
         Ok(contents != Contents::Empty)
     }
 
-    fn recover(&self) -> Result<(), String> {
-        etcd_migrate::recover::recover_last_member(self.data_dir(), None).map(drop).map_err(|error| error.to_string())
+    fn recover(&self) -> Result<()> {
+        etcd_migrate::recover::recover_last_member(self.data_dir(), None).map(drop).map_err(Error::msg)
     }
 
-    fn configure(&mut self, start: &Start) -> Result<(), String> {
-        etcd::configure(&mut self.config, start)
+    fn configure(&mut self, start: &Start) -> Result<()> {
+        Ok(etcd::configure(&mut self.config, start)?)
     }
 
-    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<(), String> {
+    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<()> {
         let member = RestoreTarget {
             name: self.config.name.clone(),
             data_dir: data_dir.to_owned(),
@@ -110,7 +110,7 @@ impl Product for Etcd {
         };
         let copies = vec![snapshot.machine.clone()];
         let options = RestoreOptions { copies, skip_hash_check: false, without_logs: false, member, bump_revision: None };
-        etcd_migrate::restore::restore(&options).map(drop).map_err(|error| error.to_string())
+        etcd_migrate::restore::restore(&options).map(drop).map_err(Error::msg)
     }
 
     fn serve(mut self, management: Management, dir: &PodDir) -> ExitCode {
@@ -159,22 +159,22 @@ impl Product for ZooKeeper {
         self.config.backup.as_ref()
     }
 
-    fn has_data(&self) -> Result<bool, String> {
-        zookeeper::has_data(self.data_dir())
+    fn has_data(&self) -> Result<bool> {
+        Ok(zookeeper::has_data(self.data_dir())?)
     }
 
-    fn recover(&self) -> Result<(), String> {
-        zookeeper::recover(&self.config)
+    fn recover(&self) -> Result<()> {
+        Ok(zookeeper::recover(&self.config)?)
     }
 
-    fn configure(&mut self, start: &Start) -> Result<(), String> {
+    fn configure(&mut self, start: &Start) -> Result<()> {
         zookeeper::configure(&mut self.config, &self.names, start);
         Ok(())
     }
 
-    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<(), String> {
+    fn restore(&self, snapshot: &Restored<PathBuf>, data_dir: &Path) -> Result<()> {
         zookeeper_client::create_data_dir(&snapshot.machine, data_dir)?;
-        zookeeper::store_initial_membership(&self.config, data_dir)
+        Ok(zookeeper::store_initial_membership(&self.config, data_dir)?)
     }
 
     fn serve(mut self, management: Management, dir: &PodDir) -> ExitCode {

@@ -7,6 +7,7 @@ use crate::args::MemberArgs;
 use crate::product::Product;
 use crate::run::runtime;
 use crate::volume::{self, PodDir};
+use anyhow::{Context, Result, anyhow};
 use archive::Target;
 use reconciler::Lineage;
 use tracing::{info, warn};
@@ -17,7 +18,7 @@ const OPTIONS_HINT: &str = "A pod selects the point with --restore-to-time, --re
                             Helm chart with restore.toTime, restore.toPoint and restore.timeline";
 
 /// Restores `url` as the start of the cluster with the new `lineage`.
-pub(crate) fn run<P: Product>(url: &str, args: &MemberArgs, lineage: Lineage, dir: &PodDir, product: &P) -> Result<(), String> {
+pub(crate) fn run<P: Product>(url: &str, args: &MemberArgs, lineage: Lineage, dir: &PodDir, product: &P) -> Result<()> {
     let origin = Lineage::new(XxHash3_128::oneshot(format!("{url} {}", args.restore_selection()).as_bytes()) as u64);
     dir.set_lineage(origin.recovered_as(lineage.id))?;
 
@@ -31,11 +32,11 @@ pub(crate) fn run<P: Product>(url: &str, args: &MemberArgs, lineage: Lineage, di
         }
         None => restore(url, args.restore_target()?, args.restore_timeline, dir, product),
     };
-    result.map_err(|error| format!("cannot restore the backup: {error}. {OPTIONS_HINT}"))
+    result.map_err(|error| anyhow!("cannot restore the backup: {error:#}. {OPTIONS_HINT}"))
 }
 
 /// Returns the URL of the product's own backup, if the cluster that has last written to it descends from `origin`.
-fn continued_archive<P: Product>(origin: Lineage, product: &P) -> Result<Option<String>, String> {
+fn continued_archive<P: Product>(origin: Lineage, product: &P) -> Result<Option<String>> {
     let Some(backup) = product.backup() else { return Ok(None) };
     let owner = runtime()?.block_on(archive::find_owner(&backup.location, P::ARCHIVE));
     let is_continued = owner.and_then(|owner| owner.history.lineage).is_some_and(|lineage| lineage.supersedes(origin));
@@ -43,16 +44,14 @@ fn continued_archive<P: Product>(origin: Lineage, product: &P) -> Result<Option<
 }
 
 /// The data appears in one step, so an interrupted restore leaves an empty volume, and is repeated.
-fn restore<P: Product>(url: &str, target: Target, timeline: Option<u64>, dir: &PodDir, product: &P) -> Result<(), String> {
+fn restore<P: Product>(url: &str, target: Target, timeline: Option<u64>, dir: &PodDir, product: &P) -> Result<()> {
     info!("restoring the backup");
     let scratch = dir.create_scratch()?;
     let snapshot = backup::restore_file(url, P::ARCHIVE, target, timeline, &scratch.join("snapshot"))?;
     let restored = scratch.join("data");
     product.restore(&snapshot, &restored)?;
 
-    storage::Disk::real(product.data_dir())
-        .create_dir("")
-        .map_err(|error| format!("cannot create the data directory: {error}"))?;
+    storage::Disk::real(product.data_dir()).create_dir("").context("cannot create the data directory")?;
     // A failed start leaves its journal.
     let data = product.data();
     if data.exists() {

@@ -6,6 +6,7 @@ use crate::poller::Poller;
 use crate::product::Product;
 use crate::volume::PodDir;
 use crate::{port, restore, sizes};
+use anyhow::{Context, Result, anyhow, bail};
 use cli::signals::Signals;
 use reconciler::{Action, Pod, PodNames, Start, Volume};
 use runtime::clock::random_u64;
@@ -23,7 +24,7 @@ use tracing::{error, info, warn};
 pub(crate) fn run<P: Product + Send + 'static>(
     args: &MemberArgs,
     load: impl FnOnce(&PodNames, u8, u8) -> Result<P, ExitCode>,
-) -> Result<ExitCode, String> {
+) -> Result<ExitCode> {
     let ((names, ordinal), sizes) = (args.set.names()?, sizes::read(&args.set)?);
     let (mut poller, dir) = (Poller::new(&args.set)?, PodDir::create(&args.dir.path)?);
     poller.check_tls()?;
@@ -37,7 +38,7 @@ pub(crate) fn run<P: Product + Send + 'static>(
         let result = product.recover();
         match &result {
             Ok(()) => warn!("recovered: this pod is now the only member, and the others will join it"),
-            Err(reason) => error!("cannot recover: {reason}"),
+            Err(error) => error!("cannot recover: {error:#}"),
         }
         // The settings include the stored membership.
         return Ok(restart_after(dir.finish_recovery(&result)));
@@ -70,7 +71,7 @@ pub(crate) fn run<P: Product + Send + 'static>(
         let next = match actions.blocking_recv() {
             Some(Action::Start(start)) => prepare(&args, &pod_dir, &mut product, &start),
             Some(Action::SetDataAside) => set_aside(&pod_dir, &product.data()).map(|()| Next::Restart),
-            _ => Err("the pod's agent has stopped".to_owned()),
+            _ => Err(anyhow!("the pod's agent has stopped")),
         };
         next.map(|next| (next, product))
     })?;
@@ -86,23 +87,23 @@ enum Next {
     Restart,
 }
 
-fn check(args: &MemberArgs, product: &impl Product) -> Result<(), String> {
+fn check(args: &MemberArgs, product: &impl Product) -> Result<()> {
     if product.has_peer_tls() && args.cert_file.is_none() {
-        return Err("the peers use TLS, so the pods' reports need it too; set --cert-file, --key-file and --ca-file".to_owned());
+        bail!("the peers use TLS, so the pods' reports need it too; set --cert-file, --key-file and --ca-file");
     }
     let (dir, data_dir) = (cli::paths::resolved(&args.dir.path), cli::paths::resolved(product.data_dir()));
     let device = |path: &Path| path.ancestors().find_map(|path| path.metadata().ok()).map(|metadata| metadata.dev());
     if dir.starts_with(&data_dir) || device(&dir) != device(&data_dir) {
-        return Err(format!(
+        bail!(
             "invalid --dir {}: it must be on the same volume as the data directory {}, and outside that directory",
             dir.display(),
             data_dir.display()
-        ));
+        );
     }
     Ok(())
 }
 
-fn start_agent(args: &MemberArgs, agent: Agent) -> Result<(), String> {
+fn start_agent(args: &MemberArgs, agent: Agent) -> Result<()> {
     // The port has its own thread, because the agent blocks on a slow disk.
     let (port_runtime, runtime) = (runtime()?, runtime()?);
     let state = port::PodState { report: agent.report.subscribe(), is_hung: agent.server.is_hung.clone() };
@@ -122,12 +123,12 @@ fn start_agent(args: &MemberArgs, agent: Agent) -> Result<(), String> {
     spawn("pod", run)
 }
 
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), String> {
-    thread::Builder::new().name(name.to_owned()).spawn(work).map(drop).map_err(|error| format!("cannot start a thread: {error}"))
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<()> {
+    thread::Builder::new().name(name.to_owned()).spawn(work).map(drop).context("cannot start a thread")
 }
 
 /// Returns `None` if a signal ends the process first.
-fn until_signal<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<Option<T>, String> {
+fn until_signal<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<Option<T>> {
     let (sender, result) = oneshot::channel();
     runtime()?.block_on(async {
         let mut signals = Signals::listen();
@@ -135,12 +136,12 @@ fn until_signal<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) ->
         tokio::select! {
             biased;
             () = signals.wait_for_shutdown() => Ok(None),
-            result = result => result.map(Some).map_err(|_| "the preparation of the start panicked".to_owned()),
+            result = result => result.map(Some).map_err(|_| anyhow!("the preparation of the start panicked")),
         }
     })
 }
 
-fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: &Start) -> Result<Next, String> {
+fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: &Start) -> Result<Next> {
     product.configure(start)?;
     match start {
         Start::Resume if args.restore_from.is_some() => info!("--restore-from has no effect: this volume has data"),
@@ -162,14 +163,14 @@ fn prepare<P: Product>(args: &MemberArgs, dir: &PodDir, product: &mut P, start: 
     Ok(Next::Serve)
 }
 
-pub(crate) fn set_aside(dir: &PodDir, data: &Path) -> Result<(), String> {
+pub(crate) fn set_aside(dir: &PodDir, data: &Path) -> Result<()> {
     dir.set_aside(data).map(|path| warn!("this pod is no longer a member; moved its data to {}", path.display()))
 }
 
-pub(crate) fn restart_after(result: Result<(), String>) -> ExitCode {
+pub(crate) fn restart_after(result: Result<()>) -> ExitCode {
     result.map_or_else(|error| crate::fail(&error), |()| cli::processes::restart())
 }
 
-pub(crate) fn runtime() -> Result<Runtime, String> {
-    Builder::new_current_thread().enable_all().build().map_err(|error| format!("cannot start a runtime: {error}"))
+pub(crate) fn runtime() -> Result<Runtime> {
+    Builder::new_current_thread().enable_all().build().context("cannot start a runtime")
 }

@@ -12,6 +12,7 @@
 //!   scratch/           files of a restore, or of an incomplete first start
 //! ```
 
+use anyhow::{Context, Result, anyhow};
 use reconciler::{Lineage, Marks};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -31,17 +32,17 @@ const SCRATCH: &str = "scratch";
 pub(crate) struct PodDir(PathBuf);
 
 impl PodDir {
-    pub(crate) fn create(path: &Path) -> Result<PodDir, String> {
-        Disk::real(path).create_dir("").map_err(failed("create", path))?;
+    pub(crate) fn create(path: &Path) -> Result<PodDir> {
+        Disk::real(path).create_dir("").with_context(|| format!("cannot create {}", path.display()))?;
         Ok(PodDir(path.to_owned()))
     }
 
     /// Data that `quorate pod` did not create has the default lineage.
-    pub(crate) fn lineage(&self) -> Result<Lineage, String> {
+    pub(crate) fn lineage(&self) -> Result<Lineage> {
         self.read(LINEAGE).map(Option::unwrap_or_default)
     }
 
-    pub(crate) fn set_lineage(&self, lineage: Lineage) -> Result<(), String> {
+    pub(crate) fn set_lineage(&self, lineage: Lineage) -> Result<()> {
         self.write(LINEAGE, &serde_json::to_string(&lineage).expect("a lineage has only numbers"))
     }
 
@@ -53,7 +54,7 @@ impl PodDir {
         }
     }
 
-    pub(crate) fn set_marks(&self, marks: Marks) -> Result<(), String> {
+    pub(crate) fn set_marks(&self, marks: Marks) -> Result<()> {
         let files = [
             (FORMING, marks.is_forming.then(String::new)),
             (FOREIGN, marks.is_foreign.then(String::new)),
@@ -63,13 +64,15 @@ impl PodDir {
             let path = self.0.join(name);
             match (path.exists(), text) {
                 (false, Some(text)) => self.write(name, &text),
-                (true, None) => fs::remove_file(&path).and_then(|()| sync(&self.0)).map_err(failed("remove", &path)),
+                (true, None) => fs::remove_file(&path)
+                    .and_then(|()| sync(&self.0))
+                    .with_context(|| format!("cannot remove {}", path.display())),
                 _ => Ok(()),
             }
         })
     }
 
-    pub(crate) fn request_recovery(&self, lineage: Lineage) -> Result<(), String> {
+    pub(crate) fn request_recovery(&self, lineage: Lineage) -> Result<()> {
         self.write(RECOVERY_FAILURE, "")?;
         self.write(RECOVERY, &serde_json::to_string(&lineage).expect("a lineage has only numbers"))
     }
@@ -78,13 +81,15 @@ impl PodDir {
         self.0.join(RECOVERY).exists()
     }
 
-    pub(crate) fn finish_recovery(&self, result: &Result<(), String>) -> Result<(), String> {
+    pub(crate) fn finish_recovery(&self, result: &Result<()>) -> Result<()> {
         let request = self.0.join(RECOVERY);
         match result {
             Ok(()) => self.set_marks(Marks::default()).and_then(|()| rename(&request, &self.0.join(LINEAGE))),
-            Err(reason) => {
-                self.write(RECOVERY_FAILURE, reason)?;
-                fs::remove_file(&request).and_then(|()| sync(&self.0)).map_err(failed("remove", &request))
+            Err(error) => {
+                self.write(RECOVERY_FAILURE, &format!("{error:#}"))?;
+                fs::remove_file(&request)
+                    .and_then(|()| sync(&self.0))
+                    .with_context(|| format!("cannot remove {}", request.display()))
             }
         }
     }
@@ -94,62 +99,59 @@ impl PodDir {
     }
 
     /// Moves `data` here in one step, in place of the data that was set aside before. Returns its new path.
-    pub(crate) fn set_aside(&self, data: &Path) -> Result<PathBuf, String> {
+    pub(crate) fn set_aside(&self, data: &Path) -> Result<PathBuf> {
         let target = self.vacate(PREVIOUS_DATA)?;
         rename(data, &target).map(|()| target)
     }
 
     /// Removes `data` in one step.
-    pub(crate) fn discard(&self, data: &Path) -> Result<(), String> {
+    pub(crate) fn discard(&self, data: &Path) -> Result<()> {
         rename(data, &self.vacate(SCRATCH)?)?;
         self.remove_scratch()
     }
 
-    pub(crate) fn create_scratch(&self) -> Result<PathBuf, String> {
+    pub(crate) fn create_scratch(&self) -> Result<PathBuf> {
         let scratch = self.vacate(SCRATCH)?;
-        storage::permissions::create_dir(&scratch).map_err(failed("create", &scratch))?;
+        storage::permissions::create_dir(&scratch).with_context(|| format!("cannot create {}", scratch.display()))?;
         Ok(scratch)
     }
 
-    pub(crate) fn remove_scratch(&self) -> Result<(), String> {
+    pub(crate) fn remove_scratch(&self) -> Result<()> {
         self.vacate(SCRATCH).map(drop)
     }
 
-    fn vacate(&self, name: &str) -> Result<PathBuf, String> {
+    fn vacate(&self, name: &str) -> Result<PathBuf> {
         let path = self.0.join(name);
         match fs::remove_dir_all(&path) {
-            Err(error) if error.kind() != ErrorKind::NotFound => Err(failed("remove", &path)(error)),
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(error).with_context(|| format!("cannot remove {}", path.display()))
+            }
             _ => Ok(path),
         }
     }
 
-    fn read(&self, name: &str) -> Result<Option<Lineage>, String> {
+    fn read(&self, name: &str) -> Result<Option<Lineage>> {
         let path = self.0.join(name);
         match fs::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            read => serde_json::from_slice(&read.map_err(failed("read", &path))?).map(Some).map_err(|error| {
-                format!("{} is corrupt: {error}. Copy it from another pod of this cluster, or remove it", path.display())
-            }),
+            read => serde_json::from_slice(&read.with_context(|| format!("cannot read {}", path.display()))?).map(Some).map_err(
+                |error| anyhow!("{} is corrupt: {error}. Copy it from another pod of this cluster, or remove it", path.display()),
+            ),
         }
     }
 
-    fn write(&self, name: &str, text: &str) -> Result<(), String> {
-        storage::replace_file(&Disk::real(&self.0), &format!("{name}.tmp"), name, text.as_bytes())
-            .map_err(|error| error.to_string())
+    fn write(&self, name: &str, text: &str) -> Result<()> {
+        storage::replace_file(&Disk::real(&self.0), &format!("{name}.tmp"), name, text.as_bytes())?;
+        Ok(())
     }
 }
 
 /// Renames durably.
-pub(crate) fn rename(from: &Path, to: &Path) -> Result<(), String> {
+pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
     let renamed = fs::rename(from, to).and_then(|()| [to, from].into_iter().filter_map(Path::parent).try_for_each(sync));
-    renamed.map_err(|error| format!("cannot move {} to {}: {error}", from.display(), to.display()))
+    renamed.with_context(|| format!("cannot move {} to {}", from.display(), to.display()))
 }
 
 fn sync(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
-}
-
-fn failed(operation: &str, path: &Path) -> impl FnOnce(io::Error) -> String {
-    let prefix = format!("cannot {operation} {}", path.display());
-    move |error| format!("{prefix}: {error}")
 }

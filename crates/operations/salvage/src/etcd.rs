@@ -12,10 +12,10 @@ mod new_member;
 mod replay;
 mod writes;
 
-use crate::Result;
 use crate::args::{SalvageArgs, VerifyArgs};
 use crate::output::OutputDir;
 use crate::report::Report;
+use anyhow::{Result, anyhow, bail};
 use consensus::Entry;
 use etcd_migrate::data_dir::{DataDirError, inspect_data_dir, resolve_wal_dir};
 use etcd_storage::layout::{Contents, Layout, LayoutError, MEMBER};
@@ -32,9 +32,9 @@ pub(crate) fn verify(args: &VerifyArgs) -> Result<Report> {
 
 pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> {
     if args.include_unverified {
-        return Err("--include-unverified applies only to ZooKeeper data; omit it".into());
+        bail!("--include-unverified applies only to ZooKeeper data; omit it");
     }
-    let parse = |url: &String| Url::parse(url).map_err(|error| format!("--initial-advertise-peer-urls: {error}").into());
+    let parse = |url: &String| Url::parse(url).map_err(|error| anyhow!("--initial-advertise-peer-urls: {error}"));
     let peer_urls = args.initial_advertise_peer_urls.iter().map(parse).collect::<Result<_>>()?;
     let (mut dirs, mut log, mut report) = survey(&args.source)?;
     let set_aside = LogSurvey::set_aside_entries(&dirs.log, dirs.identity)?;
@@ -91,27 +91,29 @@ fn open(args: &VerifyArgs) -> Result<SurveyedDirs> {
     let (dir, name) = (&args.data_dir, args.data_dir.display());
     let contents = match inspect_data_dir(dir) {
         Ok(Contents::Migrating) => {
-            return Err(format!("the migration of {name} was interrupted; start the member to complete it").into());
+            bail!("the migration of {name} was interrupted; start the member to complete it");
         }
         Err(DataDirError::Layout(LayoutError::Incomplete(_) | LayoutError::MemberDirectory(_))) => None,
         contents => Some(contents?),
     };
     // The marker file, which normally reveals the layout, may be missing.
     let layout = if dir.join(MEMBER).is_dir() { Layout::current(dir) } else { Layout::of(dir) };
-    let wal_dir = args.wal_dir.as_deref().map_or(Ok(None), |wal_dir| resolve_wal_dir(dir, wal_dir))?;
-    let error = match SurveyedDirs::open(&layout, wal_dir.as_deref(), Disk::read_only) {
-        Ok(Some(dirs)) => return Ok(dirs),
-        Ok(None) if contents == Some(Contents::GoEtcd) => {
-            format!("{name} contains Go etcd data; check it with `etcdutl snapshot status`")
-        }
-        Ok(None) => format!("{name} contains no member's data; specify an etcd --data-dir or a ZooKeeper dataDir"),
-        Err(error @ OpenError::InUse { .. }) => format!("{error}; stop the member first"),
-        Err(OpenError::WalDirRequired { log, .. }) => {
-            format!("the WAL of {name} was in {log}; pass that directory or its copy as --wal-dir, or an empty one if it is lost")
-        }
-        Err(error) => error.to_string(),
+    let wal_dir = match &args.wal_dir {
+        Some(wal_dir) => resolve_wal_dir(dir, wal_dir)?,
+        None => None,
     };
-    Err(error.into())
+    match SurveyedDirs::open(&layout, wal_dir.as_deref(), Disk::read_only) {
+        Ok(Some(dirs)) => Ok(dirs),
+        Ok(None) if contents == Some(Contents::GoEtcd) => {
+            bail!("{name} contains Go etcd data; check it with `etcdutl snapshot status`")
+        }
+        Ok(None) => bail!("{name} contains no member's data; specify an etcd --data-dir or a ZooKeeper dataDir"),
+        Err(error @ OpenError::InUse { .. }) => bail!("{error}; stop the member first"),
+        Err(OpenError::WalDirRequired { log, .. }) => {
+            bail!("the WAL of {name} was in {log}; pass that directory or its copy as --wal-dir, or an empty one if it is lost")
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Whether the WAL has every entry in `first..=last`.

@@ -20,13 +20,11 @@ mod zookeeper;
 
 pub use args::{SalvageArgs, VerifyArgs};
 
+use anyhow::{Result, anyhow, bail};
 use cli::progress::with_progress;
 use output::OutputDir;
 use report::Report;
 use std::process::ExitCode;
-
-/// Errors are only displayed.
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// The exit code if the command could not do its job.
 const EXIT_ERROR: u8 = 2;
@@ -47,9 +45,10 @@ fn write_member(args: &SalvageArgs) -> Result<Report> {
     let output = OutputDir::create(args)?;
     let report = salvage(args, &output)?;
     if !args.allow_auth_loss && report.salvage.as_ref().is_some_and(|salvage| salvage.auth_uncertain) {
-        return Err("the lost data may include changes to users, roles or ACLs, so the result could grant access that was \
+        bail!(
+            "the lost data may include changes to users, roles or ACLs, so the result could grant access that was \
                     revoked. Nothing was written. Pass --allow-auth-loss, and review the permissions before clients connect"
-            .into());
+        );
     }
     output.publish(&report)?;
     Ok(report)
@@ -57,7 +56,7 @@ fn write_member(args: &SalvageArgs) -> Result<Report> {
 
 fn is_zookeeper(args: &VerifyArgs) -> Result<bool> {
     for dir in args.dirs() {
-        dir.read_dir().map_err(|error| format!("cannot read the directory {}: {error}", dir.display()))?;
+        dir.read_dir().map_err(|error| anyhow!("cannot read the directory {}: {error}", dir.display()))?;
     }
     Ok(args.dirs().any(|dir| dir.join(zookeeper::VERSION_DIR).is_dir()))
 }
@@ -66,6 +65,7 @@ fn finish(report: Result<Report>, is_json: bool) -> ExitCode {
     match (&report, is_json) {
         (Ok(report), false) => print!("{report}"),
         (Ok(report), true) => println!("{}", report.json()),
+        // Not `{:#}`: a `DataError` displays its own source. So every message in this crate must include its cause.
         (Err(error), _) => eprintln!("quorate: {error}"),
     }
     ExitCode::from(report.map_or(EXIT_ERROR, |report| u8::from(!report.is_success())))

@@ -1,8 +1,8 @@
 //! The output directory. The new member is built in a subdirectory, and moved into place when it is complete.
 
-use crate::Result;
 use crate::args::SalvageArgs;
 use crate::report::{REPORT_FILE, Report};
+use anyhow::{Result, bail};
 use cli::paths::resolved;
 use std::fs;
 use std::path::PathBuf;
@@ -21,13 +21,11 @@ impl OutputDir {
     pub(crate) fn create(args: &SalvageArgs) -> Result<OutputDir> {
         let (path, existed) = (resolved(&args.output), args.output.exists());
         if let Some(source) = args.source.dirs().find(|source| path.starts_with(resolved(source))) {
-            return Err(
-                format!("--output {} is inside {}; choose a directory outside it", path.display(), source.display()).into()
-            );
+            bail!("--output {} is inside {}; choose a directory outside it", path.display(), source.display());
         }
         let disk = Disk::real(&path);
         if let Some(name) = list_dir(&disk, "")?.into_iter().flatten().find(|name| name != "lost+found") {
-            return Err(format!("--output {} is not empty: it contains `{name}`; choose a new directory", path.display()).into());
+            bail!("--output {} is not empty: it contains `{name}`; choose a new directory", path.display());
         }
         // Creating the subdirectory fails if another salvage was faster.
         let created = disk.create_dir("").and_then(|()| storage::permissions::create_dir(&path.join(STAGING)));

@@ -3,10 +3,10 @@
 mod fragments;
 mod replay;
 
-use crate::Result;
 use crate::args::{SalvageArgs, VerifyArgs};
 use crate::output::OutputDir;
 use crate::report::{HistoryEnd, Report};
+use anyhow::{Result, anyhow, bail};
 use cli::paths::resolved;
 use consensus::{Position, StateMachine};
 use replay::Replay;
@@ -28,7 +28,7 @@ pub(crate) fn verify(args: &VerifyArgs) -> Result<Report> {
 
 pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> {
     if !args.initial_advertise_peer_urls.is_empty() {
-        return Err("--initial-advertise-peer-urls applies only to etcd data; omit it".into());
+        bail!("--initial-advertise-peer-urls applies only to etcd data; omit it");
     }
     let mut survey = open(&args.source)?;
     let mut replay = Replay::run(load(&survey)?, &survey)?;
@@ -52,9 +52,7 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
     // A new epoch keeps zxids increasing for clients that saw a lost transaction.
     let epoch = epoch_floor(survey.epoch.max(replay.end.epoch), wall()) + 1;
     if i32::try_from(epoch).is_err() {
-        return Err(
-            format!("epoch {epoch} is out of range; salvage a copy of the directory without its acceptedEpoch file").into()
-        );
+        bail!("epoch {epoch} is out of range; salvage a copy of the directory without its acceptedEpoch file");
     }
     let position = Position::new(epoch, 0);
     let (mut tree, mut salvage) = replay.finish(&survey, &mut report.warnings);
@@ -73,22 +71,20 @@ fn open(args: &VerifyArgs) -> Result<Survey> {
     let (name, log_dir) = (args.data_dir.display(), args.wal_dir.as_ref().unwrap_or(&args.data_dir));
     let (data, log) = (Disk::read_only(&args.data_dir), Disk::read_only(log_dir));
     if let Some(process) = writer_of(&log_dir.join(VERSION_DIR)) {
-        return Err(format!("{} is in use by process {process}; stop the server first", log_dir.display()).into());
+        bail!("{} is in use by process {process}; stop the server first", log_dir.display());
     }
     let survey = Survey::read(&data, &log).map_err(|error| match error {
-        OpenError::InUse { .. } => format!("{error}; stop the server first"),
-        _ => error.to_string(),
+        OpenError::InUse { .. } => anyhow!("{error}; stop the server first"),
+        _ => error.into(),
     })?;
     let names = list_dir(&data, VERSION_DIR)?.unwrap_or_default();
     let has_log = survey.synced.is_some() || names.iter().any(|name| name.starts_with("log."));
     let is_unused_output = survey.epoch == 0 && args.data_dir.join(zookeeper_storage::SALVAGED).exists();
     if args.wal_dir.is_none() && !has_log && !is_unused_output {
-        return Err(
-            format!("{name} has no transaction log; pass its dataLogDir as --data-log-dir, or {name} if it has none").into()
-        );
+        bail!("{name} has no transaction log; pass its dataLogDir as --data-log-dir, or {name} if it has none");
     }
     if resolved(log_dir) != resolved(&args.data_dir) && names.iter().any(|name| name.starts_with("log.")) {
-        return Err(format!("{name} contains transaction logs; omit --data-log-dir, or check whether the two are swapped").into());
+        bail!("{name} contains transaction logs; omit --data-log-dir, or check whether the two are swapped");
     }
     Ok(survey)
 }
@@ -111,9 +107,11 @@ fn load(survey: &Survey) -> Result<Tree> {
     let (mut reader, mut failure) = (snapshot.read()?, None);
     let mut chunks = std::iter::from_fn(|| reader.next_chunk().map_err(|error| failure = Some(error)).ok()?);
     let tree = Tree::restore_with(Settings::default(), &mut chunks);
-    failure.map_or(Ok(()), Err)?;
+    if let Some(error) = failure {
+        return Err(error.into());
+    }
     let zxid = snapshot.position().zxid();
-    Ok(tree.map_err(|error| format!("snapshot.{zxid:x} is inconsistent: {error}; use a copy of the directory without it"))?)
+    tree.map_err(|error| anyhow!("snapshot.{zxid:x} is inconsistent: {error}; use a copy of the directory without it"))
 }
 
 /// Corruption in data that a valid snapshot has replaced is only a warning.

@@ -75,8 +75,10 @@ pub(super) fn describe_latest(faults: &[Fault<'_>]) -> Option<String> {
         |restored_at| format!("for {}", format_duration(restored_at.duration_since(fault.since()))),
     );
     let repeats = faults.iter().filter(|other| fault.followers().iter().any(|member| other.is_link_loss_of(member)));
-    let flapping = flapping(repeats.map(Fault::since).collect(), fault.since()).filter(|_| fault.is_link_loss_of(leader));
-    let cause = flapping.map_or_else(|| fault.cause(), |flapping| format!("the network between them {flapping}"));
+    let cause = match flapping(repeats.map(Fault::since).collect(), fault.since()) {
+        Some(flapping) if fault.is_link_loss_of(leader) => format!("the network between them {flapping}"),
+        _ => fault.cause(),
+    };
     let mut report = format!(
         "Latest fault: {leader} and its {} {followers} lost contact at {}, {length}. The leader did not change.\nCause: {cause}.\n",
         if fault.followers().len() == 1 { "follower" } else { "followers" },

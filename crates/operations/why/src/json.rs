@@ -5,17 +5,18 @@ use super::cluster_report;
 use super::journals::Journals;
 use super::leader_period::{self, LeaderPeriod};
 use super::sources::MissingSource;
+use anyhow::Result;
 use serde_json::{Value, json};
 
 /// Formats an array with one element per cluster.
-pub(super) fn report(clusters: &[(Option<String>, Journals)], missing: &[MissingSource], all: bool) -> Result<String, String> {
+pub(super) fn report(clusters: &[(Option<String>, Journals)], missing: &[MissingSource], all: bool) -> Result<String> {
     let missing = Vec::from_iter(missing.iter().map(|source| json!({ "source": source.location, "error": source.error })));
     let mut elements = Vec::new();
     for (_, journals) in clusters {
         let text = match cluster_report(journals, all) {
             Ok(text) => text,
-            Err(reason) if clusters.len() > 1 => reason,
-            Err(reason) => return Err(reason),
+            Err(error) if clusters.len() > 1 => format!("{error:#}"),
+            Err(error) => return Err(error),
         };
         let periods = leader_period::all(journals);
         let first = if all { 0 } else { periods.len().saturating_sub(1) };

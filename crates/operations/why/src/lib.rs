@@ -23,6 +23,7 @@ mod sources;
 #[cfg(test)]
 mod tests;
 
+use anyhow::{Result, bail};
 use cause::LeadershipLossCause;
 use entry::Entry;
 use jiff::{SignedDuration, Timestamp};
@@ -55,14 +56,14 @@ pub fn run(options: &args::WhyArgs) -> ExitCode {
             let _ = cli::text::write_stdout(report.as_bytes());
             ExitCode::SUCCESS
         }
-        Err(reason) => {
-            eprintln!("quorate why: {reason}");
+        Err(error) => {
+            eprintln!("quorate why: {error:#}");
             ExitCode::FAILURE
         }
     }
 }
 
-fn build_report(options: &args::WhyArgs) -> Result<String, String> {
+fn build_report(options: &args::WhyArgs) -> Result<String> {
     if options.user.is_given() {
         eprintln!("quorate why: --user and --password are not needed: members serve their journals without a login");
     }
@@ -82,8 +83,8 @@ fn build_report(options: &args::WhyArgs) -> Result<String, String> {
         }
         match cluster_report(journals, options.all) {
             Ok(section) => output += &section,
-            Err(reason) if several => output += &format!("{reason}\n"),
-            Err(reason) => return Err(reason),
+            Err(error) if several => output += &format!("{error:#}\n"),
+            Err(error) => return Err(error),
         }
     }
     if !missing.is_empty() {
@@ -94,7 +95,7 @@ fn build_report(options: &args::WhyArgs) -> Result<String, String> {
 }
 
 /// Returns the places and endpoints on the command line, else those of the environment, else the `quorate dev` directories.
-fn locations(options: &args::WhyArgs) -> Result<Vec<PathBuf>, String> {
+fn locations(options: &args::WhyArgs) -> Result<Vec<PathBuf>> {
     let mut endpoints = options.endpoints.clone();
     if endpoints.is_empty() && options.places.is_empty() {
         endpoints = std::env::var("ETCDCTL_ENDPOINTS").unwrap_or_default().split(',').map(str::to_owned).collect();
@@ -106,12 +107,13 @@ fn locations(options: &args::WhyArgs) -> Result<Vec<PathBuf>, String> {
 }
 
 /// Builds the report for one cluster.
-fn cluster_report(journals: &Journals, all: bool) -> Result<String, String> {
+fn cluster_report(journals: &Journals, all: bool) -> Result<String> {
     let periods = leader_period::all(journals);
     let Some(last) = periods.last() else {
         let members: Vec<&str> = journals.members().collect();
         let error = format!("no elected leader found in the journals of {}", members.join(", "));
-        return certificates::describe_failures(journals).map(|failures| format!("{failures}\n{error}\n")).ok_or(error);
+        let Some(failures) = certificates::describe_failures(journals) else { bail!(error) };
+        return Ok(format!("{failures}\n{error}\n"));
     };
     // The last leader may have failed without a successor.
     let end = LeadershipLossCause::diagnose(journals, last, None);
@@ -126,7 +128,10 @@ fn cluster_report(journals: &Journals, all: bool) -> Result<String, String> {
         faults.retain(|fault| fault.since() > last.at + AFTERMATH || fault.followers() != [previous.leader.as_str()].into());
     }
     let latest = faults.last().zip(faults::describe_latest(&faults)).map(|(fault, description)| {
-        let pause = pause_note(journals, last, fault.since()..=Timestamp::MAX).filter(|_| !fault.is_pause_of_leader());
+        if fault.is_pause_of_leader() {
+            return (fault, description);
+        }
+        let pause = pause_note(journals, last, fault.since()..=Timestamp::MAX);
         (fault, description + &pause.unwrap_or_default())
     });
     match (end, latest) {
@@ -153,10 +158,10 @@ fn endpoint_url(endpoint: etcd_client::Endpoint) -> PathBuf {
     format!("{}://{address}", if endpoint.tls.is_some() { "https" } else { "http" }).into()
 }
 
-fn dev_dirs() -> Result<Vec<PathBuf>, String> {
+fn dev_dirs() -> Result<Vec<PathBuf>> {
     let found: Vec<PathBuf> = DEV_DIRS.into_iter().map(PathBuf::from).filter(|dir| dir.is_dir()).collect();
     if found.is_empty() {
-        return Err("no `quorate dev` directory found; specify the members' data directories, journal files or URLs".to_owned());
+        bail!("no `quorate dev` directory found; specify the members' data directories, journal files or URLs");
     }
     Ok(found)
 }

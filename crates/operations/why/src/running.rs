@@ -2,6 +2,7 @@
 
 use super::entry::Entry;
 use super::journals::parse;
+use anyhow::{Context, Result};
 use etcd_client::http_connector;
 use futures_util::future::join_all;
 use jiff::Timestamp;
@@ -10,7 +11,7 @@ use runtime::status_client::{MemberReport, StatusClient};
 use std::time::Duration;
 
 /// The entries of one member, or the reason why it provided none.
-type FetchResult = Result<Vec<Entry>, String>;
+type FetchResult = Result<Vec<Entry>>;
 
 enum MemberResponse {
     Journal(Vec<Entry>),
@@ -18,12 +19,9 @@ enum MemberResponse {
 }
 
 /// Queries all URLs concurrently, and returns a result for each.
-pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs, timeout: Duration) -> Result<Vec<FetchResult>, String> {
+pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs, timeout: Duration) -> Result<Vec<FetchResult>> {
     let client = StatusClient::new(http_connector(tls)?);
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| format!("cannot start the async runtime: {error}"))?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the async runtime")?;
     let responses = runtime.block_on(join_all(urls.iter().map(|url| query(&client, url.trim_end_matches('/'), timeout))));
     // Dropping the runtime would wait for a name lookup that hangs.
     runtime.shutdown_background();
@@ -39,11 +37,11 @@ pub(super) fn fetch(urls: &[&str], tls: &etcd_client::TlsArgs, timeout: Duration
     Ok(responses.into_iter().map(|response| response.map(into_entries)).collect())
 }
 
-async fn query(client: &StatusClient, url: &str, timeout: Duration) -> Result<MemberResponse, String> {
+async fn query(client: &StatusClient, url: &str, timeout: Duration) -> Result<MemberResponse> {
     let (journal, status) = tokio::join!(client.journal(url, timeout), client.try_status(url, timeout));
     match journal.map(|journal| parse(&journal)).filter(|journal| !journal.is_empty()) {
         Some(journal) => Ok(MemberResponse::Journal(journal)),
-        None => status.map(|report| MemberResponse::Status(Box::new(report))),
+        None => Ok(MemberResponse::Status(Box::new(status?))),
     }
 }
 

@@ -3,6 +3,7 @@
 use super::entry::Entry;
 use super::journals::{Journals, parse};
 use super::running;
+use anyhow::{Context, Result, anyhow, bail};
 use cli::text;
 use journal::Event;
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,25 +46,25 @@ pub(super) struct Sources {
 }
 
 /// Loads journals from files, data directories, their parent directories and member URLs. Fails if none of them provides one.
-pub(super) fn read(locations: &[PathBuf], tls: &etcd_client::TlsArgs, timeout: Duration) -> Result<Sources, String> {
+pub(super) fn read(locations: &[PathBuf], tls: &etcd_client::TlsArgs, timeout: Duration) -> Result<Sources> {
     let mut loaded = Vec::new();
     let mut missing = Vec::new();
-    let mut record = |location: &Path, result| match result {
+    let mut record = |location: &Path, result: Result<LoadedJournal>| match result {
         Ok(journal) => loaded.push(journal),
-        Err(error) => missing.push(MissingSource { location: location.display().to_string(), error }),
+        Err(error) => missing.push(MissingSource { location: location.display().to_string(), error: format!("{error:#}") }),
     };
 
     let urls: Vec<&str> = locations.iter().filter_map(|location| url(location)).collect();
     if !urls.is_empty() {
         for (&url, result) in urls.iter().zip(running::fetch(&urls, tls, timeout)?) {
             let journal = result.map(|entries| LoadedJournal { location: url.to_owned(), entries });
-            record(Path::new(url), journal.map_err(|reason| format!("cannot get the status of {url}: {reason}")));
+            record(Path::new(url), journal.with_context(|| format!("cannot get the status of {url}")));
         }
     }
     for location in locations.iter().filter(|location| url(location).is_none()) {
         let journals = if location.is_dir() { journals(location) } else { vec![vec![location.clone()]] };
         if journals.is_empty() {
-            record(location, Err(format!("no journal found in {} or its subdirectories", location.display())));
+            record(location, Err(anyhow!("no journal found in {} or its subdirectories", location.display())));
         }
         for files in journals {
             record(location, read_files(&files));
@@ -72,12 +73,13 @@ pub(super) fn read(locations: &[PathBuf], tls: &etcd_client::TlsArgs, timeout: D
 
     if loaded.is_empty() {
         let errors = missing.iter().map(|source| source.error.as_str());
-        return Err(Vec::from_iter(errors.chain((!urls.is_empty()).then_some(URL_ADVICE))).join("\n  "));
+        let advice = (!urls.is_empty()).then_some(URL_ADVICE);
+        bail!(Vec::from_iter(errors.chain(advice)).join("\n  "));
     }
     Ok(Sources { clusters: group_by_cluster(loaded)?, missing })
 }
 
-fn group_by_cluster(mut sources: Vec<LoadedJournal>) -> Result<Vec<(Option<String>, Journals)>, String> {
+fn group_by_cluster(mut sources: Vec<LoadedJournal>) -> Result<Vec<(Option<String>, Journals)>> {
     if sources.iter().any(|source| !source.entries.is_empty()) {
         // An empty journal belongs to no cluster.
         sources.retain(|source| !source.entries.is_empty());
@@ -103,16 +105,13 @@ fn group_by_cluster(mut sources: Vec<LoadedJournal>) -> Result<Vec<(Option<Strin
     Ok(groups)
 }
 
-fn read_files(files: &[PathBuf]) -> Result<LoadedJournal, String> {
+fn read_files(files: &[PathBuf]) -> Result<LoadedJournal> {
     let mut journal = String::new();
     for file in files {
-        let bytes = text::read(file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+        let bytes = text::read(file).with_context(|| format!("cannot read {}", file.display()))?;
         let content = String::from_utf8_lossy(&bytes);
         if !bytes.is_empty() && parse(&content).is_empty() {
-            return Err(format!(
-                "invalid journal {}: expected lines that start with a timestamp and a member name",
-                file.display()
-            ));
+            bail!("invalid journal {}: expected lines that start with a timestamp and a member name", file.display());
         }
         journal += &content;
     }
@@ -180,7 +179,7 @@ fn name(cluster: &ClusterIdentity, journals: &Journals) -> String {
 
 /// Server ids are not unique across ensembles. Two journals with the same id that overlap in time but share no entry come from
 /// different ensembles and cannot be merged.
-fn check_single_ensemble(sources: &[LoadedJournal]) -> Result<(), String> {
+fn check_single_ensemble(sources: &[LoadedJournal]) -> Result<()> {
     for (index, one) in sources.iter().enumerate() {
         for other in &sources[index + 1..] {
             let (Some(begin), Some(first)) = (one.entries.first(), other.entries.first()) else { continue };
@@ -189,11 +188,13 @@ fn check_single_ensemble(sources: &[LoadedJournal]) -> Result<(), String> {
             let share =
                 || one.entries.iter().any(|entry| other.entries.iter().any(|it| (it.at, &it.event) == (entry.at, &entry.event)));
             if begin.member == first.member && overlap && !share() {
-                return Err(format!(
+                bail!(
                     "{} and {} are conflicting journals of {} from different ensembles; specify the journals of one \
                      ensemble only",
-                    one.location, other.location, begin.member
-                ));
+                    one.location,
+                    other.location,
+                    begin.member
+                );
             }
         }
     }
@@ -240,7 +241,7 @@ mod tests {
         let expected = ["etcd cluster aa (m1, m2)", "etcd cluster bb (m1)", "ZooKeeper ensemble (server 1)"];
         assert_eq!(names(&["a", "b", "c"]), expected.map(|name| Some(name.to_owned())));
         let Err(error) = read(&["c", "d"]) else { panic!("journals of two ensembles should be rejected") };
-        assert!(error.contains("from different ensembles; specify the journals of one ensemble only"), "{error}");
+        assert!(error.to_string().contains("from different ensembles; specify the journals of one ensemble only"), "{error}");
     }
 
     #[test]

@@ -14,12 +14,12 @@ const CGROUP_V2_ROOT: &str = "/sys/fs/cgroup";
 /// A failure to limit a server's disk.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "cannot limit the disk: {path}: {source}; --cloud-disk needs root, the blkio or io controller of cgroups, and a --dir on a \
+    "cannot limit the disk: {path}: {cause}; --cloud-disk needs root, the blkio or io controller of cgroups, and a --dir on a \
      block device"
 )]
 pub(crate) struct CloudDiskError {
     path: PathBuf,
-    source: io::Error,
+    cause: io::Error,
 }
 
 /// A server's cgroup. Drop it after the server has exited, because only an empty cgroup can be removed.
@@ -66,7 +66,7 @@ fn device(dir: &Path) -> Result<String, CloudDiskError> {
 }
 
 fn error_at(path: &Path) -> impl FnOnce(io::Error) -> CloudDiskError {
-    move |source| CloudDiskError { path: path.to_owned(), source }
+    move |cause| CloudDiskError { path: path.to_owned(), cause }
 }
 
 #[cfg(test)]

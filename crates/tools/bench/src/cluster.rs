@@ -3,6 +3,7 @@
 use super::member::{Member, peer};
 use crate::delay::DelayProxies;
 use crate::layout::{ClusterLayout, MemberLayout};
+use anyhow::{Context, Result, bail};
 use cli::processes::{current_executable, etcd_flags};
 use dev::certificates::CertificateDir;
 use etcd_client::{Endpoint, TlsArgs};
@@ -31,7 +32,7 @@ impl LocalEtcdCluster {
         program: EtcdServerProgram,
         layout: ClusterLayout,
         extra_flags: &[String],
-    ) -> Result<LocalEtcdCluster, String> {
+    ) -> Result<LocalEtcdCluster> {
         let ClusterLayout { dir: work_dir, members, client_tls, peer_tls, proxies, cloud_disk } = layout;
         let certificates = CertificateDir::of(&work_dir);
         let mut tls_flags = certificates.member_flags();
@@ -76,15 +77,15 @@ impl LocalEtcdCluster {
     }
 
     /// Starts a member's process.
-    pub(super) fn spawn(&mut self, index: usize) -> Result<(), String> {
+    pub(super) fn spawn(&mut self, index: usize) -> Result<()> {
         self.members[index].spawn()
     }
 
     /// Deletes the data of a member that has exited, so that its next start joins the cluster as a new member.
-    pub(super) fn prepare_to_join(&mut self, index: usize) -> Result<(), String> {
+    pub(super) fn prepare_to_join(&mut self, index: usize) -> Result<()> {
         self.members[index].add_argument("--initial-cluster-state=existing");
         let dir = self.data_dir(index);
-        fs::remove_dir_all(&dir).map_err(|error| format!("cannot delete {}: {error}", dir.display()))
+        fs::remove_dir_all(&dir).with_context(|| format!("cannot delete {}", dir.display()))
     }
 
     /// Sends a signal to a member's process.
@@ -102,7 +103,7 @@ impl LocalEtcdCluster {
     }
 
     /// Waits until all members report the same leader and have caught up. Returns the leader's index.
-    pub(super) async fn wait_healthy(&self) -> Result<usize, String> {
+    pub(super) async fn wait_healthy(&self) -> Result<usize> {
         let deadline = Instant::now() + HEALTH_TIMEOUT;
         // Under load the commit index keeps advancing, so the first one observed is the target.
         let mut committed = None;
@@ -113,11 +114,11 @@ impl LocalEtcdCluster {
                 return Ok(leader);
             }
             if Instant::now() > deadline {
-                return Err(format!(
+                bail!(
                     "the members did not agree on a leader within {} s; see their logs in {}",
                     HEALTH_TIMEOUT.as_secs(),
                     self.work_dir.display()
-                ));
+                );
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -163,9 +164,9 @@ impl EtcdServerProgram {
     }
 
     /// Uses `binary`, or the fetched Go etcd by default.
-    pub(super) fn go(binary: Option<&Path>) -> Result<EtcdServerProgram, String> {
+    pub(super) fn go(binary: Option<&Path>) -> Result<EtcdServerProgram> {
         let path = binary.map(Path::to_owned).or_else(|| peer(GO_ETCD).filter(|path| path.is_file()));
-        let path = path.ok_or("Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with --binary")?;
+        let path = path.context("Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with --binary")?;
         Ok(EtcdServerProgram { path, subcommand: &[] })
     }
 }

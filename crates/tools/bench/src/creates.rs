@@ -2,6 +2,7 @@
 //! without a leader may disconnect its clients; the writer resumes its session as soon as the server accepts it.
 
 use crate::writes::{WriterConfig, next_key};
+use anyhow::{Result, anyhow};
 use bytes::{Buf, Bytes, BytesMut};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -25,8 +26,8 @@ pub(super) struct ZooKeeperFailoverWriter {
 }
 
 impl ZooKeeperFailoverWriter {
-    pub(super) async fn connect(server: &str) -> Result<ZooKeeperFailoverWriter, String> {
-        let connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(error_message)?;
+    pub(super) async fn connect(server: &str) -> Result<ZooKeeperFailoverWriter> {
+        let connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(|error| anyhow!(error_message(error)))?;
         Ok(ZooKeeperFailoverWriter {
             server: server.to_owned(),
             session: connection.session(),
@@ -80,20 +81,24 @@ impl ZooKeeperFailoverWriter {
 }
 
 /// Creates `count` znodes with this data.
-pub(super) async fn fill(server: &str, count: usize, data: Bytes) -> Result<(), String> {
-    let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(error_message)?;
+pub(super) async fn fill(server: &str, count: usize, data: Bytes) -> Result<()> {
+    let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(|error| anyhow!(error_message(error)))?;
     for _ in 0..count {
-        connection.write(create(&next_key(), data.clone())).await.map_err(error_message)?;
+        connection.write(create(&next_key(), data.clone())).await.map_err(|error| anyhow!(error_message(error)))?;
     }
     Ok(())
 }
 
 /// Lists the root's children. Opening a session is a write, so the server has applied all earlier ones.
-pub(super) async fn keys(server: &str) -> Result<BTreeSet<String>, String> {
-    let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(error_message)?;
-    match connection.read(QueryOp::GetChildren { path: "/".to_owned() }, false).await.map_err(error_message)? {
+pub(super) async fn keys(server: &str) -> Result<BTreeSet<String>> {
+    let mut connection = Connection::open(server, SESSION_TIMEOUT).await.map_err(|error| anyhow!(error_message(error)))?;
+    match connection
+        .read(QueryOp::GetChildren { path: "/".to_owned() }, false)
+        .await
+        .map_err(|error| anyhow!(error_message(error)))?
+    {
         ReplyBody::Response(OpResponse::Children { children, .. }) => Ok(children.into_iter().collect()),
-        other => Err(format!("unexpected reply to getChildren: {other:?}")),
+        other => Err(anyhow!("unexpected reply to getChildren: {other:?}")),
     }
 }
 

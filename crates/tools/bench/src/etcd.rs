@@ -16,8 +16,9 @@ mod watch;
 
 use crate::args::etcd::{Consistency, WorkloadCommand};
 use crate::load::etcd::Kind;
+use anyhow::Result;
 
-pub(super) async fn measure(workload: &WorkloadCommand) -> Result<String, String> {
+pub(super) async fn measure(workload: &WorkloadCommand) -> Result<String> {
     // Clients run as local tasks so that they can share statistics without locks.
     let tasks = tokio::task::LocalSet::new();
     let benchmark = async {

@@ -14,6 +14,7 @@ use crate::args;
 use crate::args::FailoverServerKind;
 use crate::layout::ClusterLayout;
 use crate::writes::WriteOutcome;
+use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -32,11 +33,11 @@ pub(super) const SIGNAL_GRACE_PERIOD: Duration = Duration::from_millis(2);
 /// Pause between rounds.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) async fn measure(options: &args::FailoverArgs) -> Result<FailoverResults, String> {
+pub(super) async fn measure(options: &args::FailoverArgs) -> Result<FailoverResults> {
     let server = match options.peer[..] {
         [] => FailoverServerKind::Quorate,
         [server] => server,
-        _ => return Err("--peer accepts several implementations only with --hosts".to_owned()),
+        _ => bail!("--peer accepts several implementations only with --hosts"),
     };
     FailoverTestCluster::check_installed(server, options)?;
     let layout = ClusterLayout::loopback(options.members, options.dir.as_deref(), false)?;
@@ -60,7 +61,7 @@ pub(super) async fn measure(options: &args::FailoverArgs) -> Result<FailoverResu
     })
 }
 
-async fn rounds(options: &args::FailoverArgs, cluster: &mut FailoverTestCluster) -> Result<Vec<FailoverRound>, String> {
+async fn rounds(options: &args::FailoverArgs, cluster: &mut FailoverTestCluster) -> Result<Vec<FailoverRound>> {
     let mut rounds = Vec::new();
     for number in 1..=options.kills {
         tokio::time::sleep(ROUND_PAUSE).await;
@@ -78,7 +79,7 @@ async fn rounds(options: &args::FailoverArgs, cluster: &mut FailoverTestCluster)
     Ok(rounds)
 }
 
-async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Result<FailoverRound, String> {
+async fn round(cluster: &FailoverTestCluster, leader: usize, hang: bool) -> Result<FailoverRound> {
     let (sender, mut receiver) = mpsc::unbounded_channel();
     let load = cluster.start_writers(Some(leader), WRITE_INTERVAL, &sender).await?;
     drop(sender);
@@ -107,11 +108,11 @@ fn is_acked_by_new_leader(outcome: &WriteOutcome, killed: Instant) -> bool {
     outcome.result.is_ok() && outcome.sent >= killed + SIGNAL_GRACE_PERIOD
 }
 
-fn summarize(outcomes: &[WriteOutcome], killed: Instant) -> Result<FailoverRound, String> {
+fn summarize(outcomes: &[WriteOutcome], killed: Instant) -> Result<FailoverRound> {
     let since = |at: Instant| at.saturating_duration_since(killed);
     let acknowledged = outcomes.iter().filter(|outcome| outcome.result.is_ok());
     if acknowledged.clone().all(|outcome| outcome.completed >= killed) {
-        return Err("no write was acknowledged before the leader was killed".to_owned());
+        bail!("no write was acknowledged before the leader was killed");
     }
     let after =
         acknowledged.filter(|outcome| is_acked_by_new_leader(outcome, killed)).map(|outcome| since(outcome.completed)).min();
@@ -122,7 +123,7 @@ fn summarize(outcomes: &[WriteOutcome], killed: Instant) -> Result<FailoverRound
         *errors.entry(error).or_insert(0) += 1;
     }
     Ok(FailoverRound {
-        first_ack: after.ok_or("no write was acknowledged after the leader was killed")?,
+        first_ack: after.context("no write was acknowledged after the leader was killed")?,
         longest_wait: affected().map(|outcome| outcome.completed - outcome.sent).max().unwrap_or_default(),
         writes: affected().count(),
         errors,

@@ -24,8 +24,9 @@ mod snapshots;
 use crate::args::FailoverArgs;
 use crate::layout::create_work_dir;
 use crate::target::FailoverTestCluster;
+use anyhow::{Context, Result, anyhow};
 use report::Report;
-use run::{Run, RunResult};
+use run::{Measurements, Run, RunResult};
 use scenarios::Testbed;
 use std::path::Path;
 use std::process::Stdio;
@@ -34,21 +35,22 @@ use tokio::io::AsyncReadExt;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 
-pub(super) async fn measure(options: &FailoverArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &FailoverArgs) -> Result<String> {
     let runs = Run::plan(options)?;
     if let Some(dir) = &options.hosts.worker {
-        let run = runs.iter().find(|run| dir.ends_with(run.name())).ok_or("--worker is for internal use")?;
-        return serde_json::to_string(&work(options, *run, dir).await).map_err(|error| error.to_string());
+        let run = runs.iter().find(|run| dir.ends_with(run.name())).context("--worker is for internal use")?;
+        let result: RunResult = work(options, *run, dir).await.map_err(|error| format!("{error:#}"));
+        return Ok(serde_json::to_string(&result)?);
     }
     isolation::check_support()?;
     runs.iter().try_for_each(|run| FailoverTestCluster::check_installed(run.server, options))?;
-    let listen = |kind| signal(kind).map_err(|error| format!("cannot handle signals: {error}"));
+    let listen = |kind| signal(kind).context("cannot handle signals");
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     let dir = create_work_dir(options.dir.as_deref())?;
     let report = tokio::select! {
         report = run_batches(options, &runs, &dir) => report,
-        _ = interrupt.recv() => Err("interrupted".to_owned()),
-        _ = terminate.recv() => Err("terminated".to_owned()),
+        _ = interrupt.recv() => Err(anyhow!("interrupted")),
+        _ = terminate.recv() => Err(anyhow!("terminated")),
     };
     let failures = report.as_ref().map(Report::failures).unwrap_or_default();
     if options.hosts.keep || !failures.is_empty() {
@@ -61,10 +63,10 @@ pub(super) async fn measure(options: &FailoverArgs) -> Result<String, String> {
         return Ok(output);
     }
     print!("{output}");
-    Err(format!("{} of {} runs failed:\n  {}", failures.len(), runs.len(), failures.join("\n  ")))
+    Err(anyhow!("{} of {} runs failed:\n  {}", failures.len(), runs.len(), failures.join("\n  ")))
 }
 
-async fn run_batches(options: &FailoverArgs, runs: &[Run], dir: &Path) -> Result<Report, String> {
+async fn run_batches(options: &FailoverArgs, runs: &[Run], dir: &Path) -> Result<Report> {
     let mut results = Vec::new();
     // An implementation does not compete with another one for the CPUs.
     let implementations = runs.chunk_by(|one, other| one.server.shares_binary_with(other.server));
@@ -90,11 +92,11 @@ async fn run_batches(options: &FailoverArgs, runs: &[Run], dir: &Path) -> Result
     Ok(Report(results))
 }
 
-fn spawn_worker(dir: &Path) -> Result<Child, String> {
+fn spawn_worker(dir: &Path) -> Result<Child> {
     let mut command = Command::from(isolation::command());
     command.arg(cli::processes::current_executable()).kill_on_drop(true);
     command.args(std::env::args_os().skip(1)).arg("--worker").arg(dir).stdin(Stdio::piped()).stdout(Stdio::piped());
-    command.spawn().map_err(|error| format!("cannot start a worker process: {error}"))
+    command.spawn().context("cannot start a worker process")
 }
 
 async fn worker_result(worker: Child) -> RunResult {
@@ -102,7 +104,7 @@ async fn worker_result(worker: Child) -> RunResult {
     serde_json::from_slice(&output.stdout).map_err(|_| format!("the worker process reported no result ({})", output.status))?
 }
 
-async fn work(options: &FailoverArgs, run: Run, dir: &Path) -> RunResult {
+async fn work(options: &FailoverArgs, run: Run, dir: &Path) -> Result<Measurements> {
     let testbed = Testbed::start(options, run, dir).await;
     println!("");
     let testbed = testbed?;

@@ -18,6 +18,7 @@ use crate::delay;
 use crate::layout::ClusterLayout;
 use crate::target::FailoverTestCluster;
 use crate::zookeeper::{Ensemble, SYNC_LIMIT, TICK_TIME_MS, program};
+use anyhow::{Context, Result, anyhow, bail};
 use report::{Report, Role, Topology};
 use sampler::Sampler;
 use std::collections::BTreeSet;
@@ -30,7 +31,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(2);
 const PROBES: usize = 15;
 const VALUE: &[u8] = &[b'x'; 256];
 
-pub(super) async fn measure(options: &LatencyArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &LatencyArgs) -> Result<String> {
     let programs = Program::find_all(&options.servers, options.seconds)?;
     let with_members = |&round_trip_ms| options.members.iter().map(move |&members| Topology { round_trip_ms, members });
     let topologies: BTreeSet<Topology> = options.round_trip.iter().flat_map(with_members).collect();
@@ -39,7 +40,7 @@ pub(super) async fn measure(options: &LatencyArgs) -> Result<String, String> {
     for round in 1..=options.rounds {
         for &topology in &topologies {
             let probes = delay::probe(topology.round_trip(), PROBES).await;
-            report.add_probes(topology, probes.map_err(|error| format!("cannot measure the delaying proxy: {error}"))?);
+            report.add_probes(topology, probes.context("cannot measure the delaying proxy")?);
 
             for (&server, program) in options.servers.peer.iter().zip(&programs) {
                 let name = format!("{}, {topology}", value_name(&server));
@@ -50,26 +51,26 @@ pub(super) async fn measure(options: &LatencyArgs) -> Result<String, String> {
                 let cluster = program.start(layout.await?, &[]).await?;
                 let result = measure_cluster(&cluster, server, topology, options, &mut report).await;
                 cluster.shutdown().await;
-                result.map_err(|error| format!("{name}: {error}"))?;
+                result.with_context(|| name.to_string())?;
             }
         }
     }
     Ok(if options.servers.output.is_json() { report.json() } else { report.markdown() })
 }
 
-fn validate(options: &ServerArgs, seconds: Duration) -> Result<(), String> {
+fn validate(options: &ServerArgs, seconds: Duration) -> Result<()> {
     if seconds.is_zero() {
-        return Err("invalid --seconds 0: expected a positive duration, such as 1.5".to_owned());
+        bail!("invalid --seconds 0: expected a positive duration, such as 1.5");
     }
     if options.binary.is_some() && !options.peer.iter().any(|server| server.is_quorate()) {
-        return Err("--binary applies only to Quorate; add quorate to --peer, or use --go-binary for Go etcd".to_owned());
+        bail!("--binary applies only to Quorate; add quorate to --peer, or use --go-binary for Go etcd");
     }
     if options.go_binary.is_some() && !options.peer.contains(&FailoverServerKind::Etcd) {
-        return Err("--go-binary applies only to Go etcd; omit it, or add go to --peer".to_owned());
+        bail!("--go-binary applies only to Go etcd; omit it, or add go to --peer");
     }
     for (flag, path) in [("--binary", &options.binary), ("--go-binary", &options.go_binary)] {
         if let Some(path) = path.as_ref().filter(|path| !path.is_file()) {
-            return Err(format!("invalid {flag} {}: expected the path of an executable file", path.display()));
+            bail!("invalid {flag} {}: expected the path of an executable file", path.display());
         }
     }
     Ok(())
@@ -81,7 +82,7 @@ async fn measure_cluster(
     topology: Topology,
     options: &LatencyArgs,
     report: &mut Report,
-) -> Result<(), String> {
+) -> Result<()> {
     let addresses = cluster.client_addresses();
     let sampler = Sampler { clients: options.clients, duration: options.seconds, round_trip: topology.round_trip() };
     let leader = settle(cluster, server).await?;
@@ -91,9 +92,9 @@ async fn measure_cluster(
             FailoverTestCluster::ZooKeeper(_) => zookeeper::measure(&addresses[member], &sampler).await,
         };
         if cluster.wait_healthy().await? != leader {
-            return Err("the leader changed during the measurement; repeat it on an idle machine".to_owned());
+            bail!("the leader changed during the measurement; repeat it on an idle machine");
         }
-        for (operation, samples) in results.map_err(|error| format!("at the {}: {error}", role.name()))? {
+        for (operation, samples) in results.with_context(|| format!("at the {}", role.name()))? {
             report.add(operation, role, topology, server.is_quorate(), samples);
         }
     }
@@ -101,9 +102,9 @@ async fn measure_cluster(
 }
 
 /// Waits until a new cluster runs at its usual speed, and returns the leader's index.
-async fn settle(cluster: &FailoverTestCluster, server: FailoverServerKind) -> Result<usize, String> {
+async fn settle(cluster: &FailoverTestCluster, server: FailoverServerKind) -> Result<usize> {
     if server == FailoverServerKind::Zookeeper {
-        zookeeper::warm_up(&cluster.client_addresses()).await.map_err(|error| format!("the warm-up failed: {error}"))?;
+        zookeeper::warm_up(&cluster.client_addresses()).await.context("the warm-up failed")?;
     }
     tokio::time::sleep(SETTLE_TIME).await;
     cluster.wait_healthy().await
@@ -117,24 +118,24 @@ enum Program {
 }
 
 impl Program {
-    fn find_all(options: &ServerArgs, seconds: Duration) -> Result<Vec<Program>, String> {
+    fn find_all(options: &ServerArgs, seconds: Duration) -> Result<Vec<Program>> {
         validate(options, seconds)?;
         options.peer.iter().map(|&server| Program::find(server, options)).collect()
     }
 
-    fn find(server: FailoverServerKind, options: &ServerArgs) -> Result<Program, String> {
+    fn find(server: FailoverServerKind, options: &ServerArgs) -> Result<Program> {
         let binary = options.binary.as_deref();
         match server {
             FailoverServerKind::Quorate => Ok(Program::Etcd(EtcdServerProgram::quorate(binary))),
-            FailoverServerKind::Etcd => EtcdServerProgram::go(options.go_binary.as_deref()).map(Program::Etcd).map_err(|_| {
-                "Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with --go-binary".to_owned()
-            }),
+            FailoverServerKind::Etcd => EtcdServerProgram::go(options.go_binary.as_deref())
+                .map(Program::Etcd)
+                .map_err(|_| anyhow!("Go etcd not found; fetch it with `cargo xtask peers`, or pass its path with --go-binary")),
             FailoverServerKind::QuorateZookeeper => program(ZooKeeperServerKind::Quorate, binary).map(Program::ZooKeeper),
             FailoverServerKind::Zookeeper => program(ZooKeeperServerKind::Java, None).map(Program::ZooKeeper),
         }
     }
 
-    async fn start(&self, layout: ClusterLayout, etcd_flags: &[String]) -> Result<FailoverTestCluster, String> {
+    async fn start(&self, layout: ClusterLayout, etcd_flags: &[String]) -> Result<FailoverTestCluster> {
         match self.clone() {
             Program::Etcd(program) => LocalEtcdCluster::start(program, layout, etcd_flags).await.map(FailoverTestCluster::Etcd),
             Program::ZooKeeper(program) => {

@@ -1,6 +1,7 @@
 //! The addresses, network namespaces and directory of a benchmark cluster.
 
 use crate::delay::DelayProxies;
+use anyhow::{Context, Result, bail};
 use cli::processes::free_ports;
 use dev::certificates::CertificateDir;
 use std::fs::{self, DirBuilder};
@@ -44,24 +45,24 @@ impl ClusterLayout {
         parent_dir: Option<&Path>,
         tls: bool,
         round_trip_ms: Option<u64>,
-    ) -> Result<ClusterLayout, String> {
+    ) -> Result<ClusterLayout> {
         if round_trip_ms.is_some() && count < 2 {
-            return Err("--round-trip delays only the traffic between members; omit it, or use --members 2 or more".to_owned());
+            bail!("--round-trip delays only the traffic between members; omit it, or use --members 2 or more");
         }
 
         let mut layout = ClusterLayout::loopback(count, parent_dir, tls)?;
         if let Some(round_trip) = round_trip_ms.map(Duration::from_millis) {
             for member in &mut layout.members {
                 let port = layout.proxies.add(member.peer_listen_port, round_trip).await;
-                member.peer_port = port.map_err(|error| format!("cannot start a delaying proxy: {error}"))?;
+                member.peer_port = port.context("cannot start a delaying proxy")?;
             }
         }
         Ok(layout)
     }
 
     /// Places `count` members on free loopback ports. With `tls`, all connections use mutual TLS.
-    pub(crate) fn loopback(count: u16, parent_dir: Option<&Path>, tls: bool) -> Result<ClusterLayout, String> {
-        let ports = free_ports(4 * usize::from(count)).map_err(|error| format!("cannot find enough free ports: {error}"))?;
+    pub(crate) fn loopback(count: u16, parent_dir: Option<&Path>, tls: bool) -> Result<ClusterLayout> {
+        let ports = free_ports(4 * usize::from(count)).context("cannot find enough free ports")?;
         let members = ports.chunks(4).map(|ports| MemberLayout {
             client_ip: Ipv4Addr::LOCALHOST,
             client_port: ports[0],
@@ -89,16 +90,16 @@ impl ClusterLayout {
 
 /// Creates a new, private directory, by default in the system temporary directory. An existing one is never reused, because the
 /// benchmark overwrites and deletes its contents, possibly as root.
-pub(crate) fn create_work_dir(parent: Option<&Path>) -> Result<PathBuf, String> {
+pub(crate) fn create_work_dir(parent: Option<&Path>) -> Result<PathBuf> {
     let parent = parent.map_or_else(std::env::temp_dir, Path::to_owned);
-    fs::create_dir_all(&parent).map_err(|error| format!("cannot create {}: {error}", parent.display()))?;
+    fs::create_dir_all(&parent).with_context(|| format!("cannot create {}", parent.display()))?;
     let mut number = std::process::id();
     loop {
         let dir = parent.join(format!("quorate-bench-{number}"));
         match DirBuilder::new().mode(0o700).create(&dir) {
             Ok(()) => return Ok(dir),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
-            Err(error) => return Err(format!("cannot create {}: {error}", dir.display())),
+            Err(error) => return Err(error).with_context(|| format!("cannot create {}", dir.display())),
         }
     }
 }

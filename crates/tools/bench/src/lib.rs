@@ -27,6 +27,7 @@ mod zookeeper;
 
 pub use hosts::relay;
 
+use anyhow::Result;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -63,7 +64,7 @@ pub fn fairness(options: &args::latency::FairnessArgs) -> ExitCode {
 }
 
 /// Runs a benchmark and prints its report or error.
-fn report(measurement: impl Future<Output = Result<String, String>>) -> ExitCode {
+fn report(measurement: impl Future<Output = Result<String>>) -> ExitCode {
     // Use one thread, because member processes are killed when the thread that spawned them exits.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
@@ -78,7 +79,7 @@ fn report(measurement: impl Future<Output = Result<String, String>>) -> ExitCode
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("quorate bench: {error}");
+            eprintln!("quorate bench: {error:#}");
             ExitCode::FAILURE
         }
     }

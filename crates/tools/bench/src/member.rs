@@ -1,6 +1,7 @@
 //! One server process under test: Quorate, etcd or ZooKeeper.
 
 use crate::cloud_disk::CloudDisk;
+use anyhow::Result;
 use cli::processes::{MemberProcess, current_executable, member_command};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
@@ -45,10 +46,10 @@ impl Member {
         self.arguments.push(argument.to_owned());
     }
 
-    pub(super) fn spawn(&mut self) -> Result<(), String> {
+    pub(super) fn spawn(&mut self) -> Result<()> {
         self.process.spawn(&mut member_command(&self.program, &self.arguments))?;
         if let (Some(dir), Some(pid)) = (&self.limited_dir, self.process.pid()) {
-            self.cloud_disk = Some(CloudDisk::attach(pid, dir).map_err(|error| error.to_string())?);
+            self.cloud_disk = Some(CloudDisk::attach(pid, dir)?);
         }
         Ok(())
     }

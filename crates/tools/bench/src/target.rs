@@ -7,6 +7,7 @@ use crate::args;
 use crate::args::{FailoverServerKind, ZooKeeperServerKind};
 use crate::layout::ClusterLayout;
 use crate::writes::{WriteOutcome, WriterConfig};
+use anyhow::{Result, anyhow};
 use rustix::process::Signal;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -24,7 +25,7 @@ pub(super) enum FailoverTestCluster {
 
 impl FailoverTestCluster {
     /// Fails if the server is an original that has not been fetched.
-    pub(super) fn check_installed(server: FailoverServerKind, options: &args::FailoverArgs) -> Result<(), String> {
+    pub(super) fn check_installed(server: FailoverServerKind, options: &args::FailoverArgs) -> Result<()> {
         match server {
             FailoverServerKind::Etcd => EtcdServerProgram::go(options.binary.as_deref()).map(drop),
             FailoverServerKind::Zookeeper => zookeeper::program(ZooKeeperServerKind::Java, None).map(drop),
@@ -38,7 +39,7 @@ impl FailoverTestCluster {
         options: &args::FailoverArgs,
         layout: ClusterLayout,
         settings: &[&str],
-    ) -> Result<FailoverTestCluster, String> {
+    ) -> Result<FailoverTestCluster> {
         let binary = options.binary.as_deref();
         let program = match server {
             FailoverServerKind::Quorate => {
@@ -58,7 +59,7 @@ impl FailoverTestCluster {
         options: &args::FailoverArgs,
         layout: ClusterLayout,
         extra_flags: &[&str],
-    ) -> Result<FailoverTestCluster, String> {
+    ) -> Result<FailoverTestCluster> {
         let mut flags = vec![
             format!("--heartbeat-interval={}", options.heartbeat_interval),
             format!("--election-timeout={}", options.election_timeout),
@@ -68,7 +69,7 @@ impl FailoverTestCluster {
     }
 
     /// Waits until all members are healthy and returns the leader's index.
-    pub(super) async fn wait_healthy(&self) -> Result<usize, String> {
+    pub(super) async fn wait_healthy(&self) -> Result<usize> {
         match self {
             FailoverTestCluster::Etcd(cluster) => cluster.wait_healthy().await,
             FailoverTestCluster::ZooKeeper(ensemble) => ensemble.wait_healthy().await,
@@ -89,7 +90,7 @@ impl FailoverTestCluster {
         }
     }
 
-    pub(super) fn spawn(&mut self, index: usize) -> Result<(), String> {
+    pub(super) fn spawn(&mut self, index: usize) -> Result<()> {
         match self {
             FailoverTestCluster::Etcd(cluster) => cluster.spawn(index),
             FailoverTestCluster::ZooKeeper(ensemble) => ensemble.spawn(index),
@@ -110,7 +111,7 @@ impl FailoverTestCluster {
         except: Option<usize>,
         interval: Duration,
         outcomes: &mpsc::UnboundedSender<WriteOutcome>,
-    ) -> Result<Vec<JoinHandle<()>>, String> {
+    ) -> Result<Vec<JoinHandle<()>>> {
         let (addresses, now) = (self.client_addresses(), Instant::now());
         let mut writers = Vec::new();
         for (member, address) in addresses.iter().enumerate().filter(|(member, _)| Some(*member) != except) {
@@ -127,13 +128,13 @@ impl FailoverTestCluster {
     }
 
     /// Lists a member's keys, which must include every write that was acknowledged before the call.
-    pub(super) async fn keys(&self, member: usize) -> Result<BTreeSet<String>, String> {
+    pub(super) async fn keys(&self, member: usize) -> Result<BTreeSet<String>> {
         let address = &self.client_addresses()[member];
         let keys = match self {
             FailoverTestCluster::Etcd(_) => tokio::time::timeout(READ_TIMEOUT, puts::keys(address)).await,
             FailoverTestCluster::ZooKeeper(_) => tokio::time::timeout(READ_TIMEOUT, creates::keys(address)).await,
         };
-        keys.map_err(|_| format!("no response within {} s", READ_TIMEOUT.as_secs()))?
+        keys.map_err(|_| anyhow!("no response within {} s", READ_TIMEOUT.as_secs()))?
     }
 
     pub(super) async fn shutdown(self) {

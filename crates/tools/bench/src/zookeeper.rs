@@ -13,6 +13,7 @@ use crate::args::{
     THREADS_NEED_QUORATE, TLS_NEEDS_ENDPOINTS, USER_NEEDS_ENDPOINTS, ZooKeeperBenchArgs, ZooKeeperServerKind, ZooKeeperWorkload,
 };
 use crate::layout::ClusterLayout;
+use anyhow::{Result, bail};
 use bytes::Bytes;
 use std::cell::Cell;
 use zookeeper_client::{ZkTlsArgs, ZkUserArgs};
@@ -23,12 +24,12 @@ pub(crate) const SYNC_LIMIT: u64 = 5;
 /// Minimum number of requests in flight during the warm-up, over all connections.
 const WARM_UP_IN_FLIGHT: u32 = 1000;
 
-pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String> {
     if options.threads.is_some() && options.peer != ZooKeeperServerKind::Quorate {
-        return Err(THREADS_NEED_QUORATE.to_owned());
+        bail!(THREADS_NEED_QUORATE);
     }
     if options.warm_up > 0 && options.load == ZooKeeperWorkload::Create {
-        return Err("--warm-up would change the number of nodes that `create` measures; increase --total instead".to_owned());
+        bail!("--warm-up would change the number of nodes that `create` measures; increase --total instead");
     }
     let files = [options.cacert.clone(), options.cert.clone(), options.key.clone()];
     let has_files = files.iter().any(Option::is_some);
@@ -39,10 +40,10 @@ pub(super) async fn measure(options: &ZooKeeperBenchArgs) -> Result<String, Stri
         return run_workload(options, &options.servers, &tls.or_variables(), digest.map(Bytes::from)).await;
     }
     if has_files {
-        return Err(TLS_NEEDS_ENDPOINTS.to_owned());
+        bail!(TLS_NEEDS_ENDPOINTS);
     }
     if options.user.is_given() {
-        return Err(USER_NEEDS_ENDPOINTS.to_owned());
+        bail!(USER_NEEDS_ENDPOINTS);
     }
     let program = program(options.peer, options.binary.as_deref())?;
     let layout = ClusterLayout::delayed(options.members, options.dir.as_deref(), options.tls, options.round_trip).await?;
@@ -60,7 +61,7 @@ async fn run_workload(
     servers: &[String],
     tls: &ZkTlsArgs,
     digest: Option<Bytes>,
-) -> Result<String, String> {
+) -> Result<String> {
     let value = Bytes::from(vec![b'x'; options.value_size]);
     let mut clients = clients::connect(servers, tls, digest.as_ref(), options.connections).await?;
     clients::prepare(&mut clients, &value).await?;

@@ -7,6 +7,7 @@
 //!     client.pem      client-key.pem    client certificate
 //! ```
 
+use anyhow::{Context, Result};
 use cli::dev_endpoints::DevTlsFiles;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,17 +26,17 @@ impl CertificateDir {
     }
 
     /// Generates the certificates unless all files already exist.
-    pub fn prepare(&self) -> Result<(), String> {
+    pub fn prepare(&self) -> Result<()> {
         self.prepare_for(&["localhost", "127.0.0.1", "::1"].map(str::to_owned))
     }
 
     /// Like [`prepare`](Self::prepare), for members with these host names and addresses.
-    pub fn prepare_for(&self, hosts: &[String]) -> Result<(), String> {
+    pub fn prepare_for(&self, hosts: &[String]) -> Result<()> {
         let required = ["ca.pem", "member.pem", "member-key.pem", "client.pem", "client-key.pem"];
         if required.iter().all(|name| self.0.join(name).is_file()) {
             return Ok(());
         }
-        self.generate(hosts).map_err(|error| format!("cannot generate certificates: {error}"))
+        self.generate(hosts).context("cannot generate certificates")
     }
 
     fn generate(&self, hosts: &[String]) -> Result<(), TlsSetupError> {
@@ -63,13 +64,13 @@ impl CertificateDir {
     }
 
     /// The TLS connector for clients that query the members' status.
-    pub(crate) fn connector(certificates: Option<&CertificateDir>) -> Result<Connector, String> {
+    pub(crate) fn connector(certificates: Option<&CertificateDir>) -> Result<Connector> {
         let settings = certificates.map_or_else(Settings::default, |CertificateDir(dir)| Settings {
             identity: Some(CertificateAndKeyPaths { certificate: dir.join("client.pem"), key: dir.join("client-key.pem") }),
             ca_file: Some(dir.join("ca.pem")),
             ..Settings::default()
         });
-        Connector::new(settings, None).map_err(|error| error.to_string())
+        Ok(Connector::new(settings, None)?)
     }
 
     /// The TLS flags to pass to a member.

@@ -325,10 +325,14 @@ impl Member {
         }
     }
 
+    /// Returns the last report, or `None` if this member is unresponsive.
+    pub(super) fn current_report(&self) -> Option<&MemberReport> {
+        if self.responsive() { self.report.as_ref() } else { None }
+    }
+
     /// Returns this member's report on its link to `other`, or `None` if this member is unresponsive.
     pub(super) fn link_to(&self, other: &Member) -> Option<&LinkReport> {
-        let report = self.report.as_ref().filter(|_| self.responsive())?;
-        report.links.iter().find(|link| link.id == other.id)
+        self.current_report()?.links.iter().find(|link| link.id == other.id)
     }
 
     /// Returns the member's role, or its process state if the role is unknown.

@@ -3,6 +3,7 @@
 use super::plan::{MemberPlan, write};
 use crate::args;
 use crate::certificates::CertificateDir;
+use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 use std::ffi::OsString;
 use std::fs;
@@ -102,10 +103,9 @@ impl ClusterKind {
     }
 
     /// Creates the files that a member needs before it starts: `myid` for ZooKeeper.
-    pub(super) fn prepare(self, member: &MemberPlan) -> Result<(), String> {
+    pub(super) fn prepare(self, member: &MemberPlan) -> Result<()> {
         if self == ClusterKind::Zookeeper {
-            fs::create_dir_all(&member.data_dir)
-                .map_err(|error| format!("cannot create {}: {error}", member.data_dir.display()))?;
+            fs::create_dir_all(&member.data_dir).with_context(|| format!("cannot create {}", member.data_dir.display()))?;
             write(&member.data_dir.join("myid"), &member.number.to_string())?;
         }
         Ok(())

@@ -35,6 +35,7 @@ mod terminal;
 mod writer;
 
 use crate::certificates::CertificateDir;
+use anyhow::{Context, Result, anyhow, bail};
 use cli::dev_endpoints::{DevEndpointsFile, Product, register_dev, unregister_dev};
 use cli::processes::current_executable;
 use std::io::IsTerminal;
@@ -54,18 +55,18 @@ pub fn run(options: &args::DevArgs) -> ExitCode {
     let prepared = plan::plan(options).and_then(|members| plan::prepare(options, &members).map(|()| members));
     let members = match prepared {
         Ok(members) => members,
-        Err(reason) => return fail(&reason),
+        Err(error) => return fail(&error),
     };
     // Single-threaded, because a member process is killed when the thread that spawned it exits.
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => return fail(&format!("cannot start the async runtime: {error}")),
+        Err(error) => return fail(&anyhow!(error).context("cannot start the async runtime")),
     };
     let outcome = runtime.block_on(supervise(options, members));
     unregister_dev(product(options));
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(reason) => fail(&reason),
+        Err(error) => fail(&error),
     }
 }
 
@@ -74,18 +75,18 @@ fn product(options: &args::DevArgs) -> Product {
     if options.zookeeper { Product::Zookeeper } else { Product::Etcd }
 }
 
-fn fail(reason: &str) -> ExitCode {
-    eprintln!("quorate dev: {}", reason.replace('\n', " "));
+fn fail(error: &anyhow::Error) -> ExitCode {
+    eprintln!("quorate dev: {}", format!("{error:#}").replace('\n', " "));
     ExitCode::FAILURE
 }
 
-async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> Result<(), String> {
+async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> Result<()> {
     let endpoints = members.iter().map(plan::MemberPlan::client).collect();
     let tls = members.first().and_then(|member| member.tls.as_ref()).map(CertificateDir::files);
     let mut supervisor = Supervisor::start(members, !options.no_restart)?;
     match page::open(supervisor.feed.subscribe(), supervisor.sender.clone()).await {
         Ok(address) => supervisor.page_url = Some(address),
-        Err(reason) => eprintln!("quorate dev: {reason}"),
+        Err(error) => eprintln!("quorate dev: {error:#}"),
     }
     let stop = stop_requested()?;
     tokio::pin!(stop);
@@ -99,9 +100,9 @@ async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> R
             supervisor.stop().await;
             return Ok(());
         }
-        Err(reason) => {
+        Err(error) => {
             supervisor.stop().await;
-            return Err(reason);
+            return Err(error);
         }
     }
     if let Err(error) = register_dev(product(options), &DevEndpointsFile { pid: std::process::id(), endpoints, tls }) {
@@ -119,7 +120,7 @@ async fn supervise(options: &args::DevArgs, members: Vec<plan::MemberPlan>) -> R
 }
 
 /// Waits until all members follow one leader. Fails if no leader is elected in time, but tolerates slow followers.
-async fn wait_until_ready(supervisor: &mut Supervisor) -> Result<(), String> {
+async fn wait_until_ready(supervisor: &mut Supervisor) -> Result<()> {
     let started = Instant::now();
     let mut elected_at = None;
     while !supervisor.cluster.is_settled() {
@@ -131,14 +132,14 @@ async fn wait_until_ready(supervisor: &mut Supervisor) -> Result<(), String> {
             // An exit before the cluster has formed is a startup failure, such as a corrupt data directory.
             Ok(SupervisorEvent::Down(member)) => {
                 let name = &supervisor.cluster.members[member].name;
-                return Err(format!("{name} failed to start: {}", supervisor.last_log_message(member)));
+                bail!("{name} failed to start: {}", supervisor.last_log_message(member));
             }
             Ok(_) if supervisor.cluster.leader().is_some() => elected_at = elected_at.or_else(|| Some(Instant::now())),
             Ok(_) => {}
             Err(_) if elected_at.is_some() => return Ok(()),
             Err(_) => {
                 let logs = supervisor.plans().iter().map(|member| member.log.display().to_string()).collect::<Vec<_>>();
-                return Err(format!("no leader elected within {} s; see {}", LEADER_TIMEOUT.as_secs(), logs.join(", ")));
+                bail!("no leader elected within {} s; see {}", LEADER_TIMEOUT.as_secs(), logs.join(", "));
             }
         }
     }
@@ -146,8 +147,8 @@ async fn wait_until_ready(supervisor: &mut Supervisor) -> Result<(), String> {
 }
 
 /// Returns a future that completes on SIGINT, SIGTERM or SIGHUP.
-fn stop_requested() -> Result<impl Future<Output = ()>, String> {
-    let listen = |kind| signal(kind).map_err(|error| format!("cannot listen for signals: {error}"));
+fn stop_requested() -> Result<impl Future<Output = ()>> {
+    let listen = |kind| signal(kind).context("cannot listen for signals");
     let (mut interrupt, mut terminate, mut hangup) =
         (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?, listen(SignalKind::hangup())?);
     Ok(async move {

@@ -4,6 +4,7 @@ use super::cluster_view::{ClusterView, LogEntry, MemberEvent, ProcessState, wall
 use super::supervisor::{Supervisor, SupervisorEvent};
 use super::{suggestions, wrap_command};
 use crate::certificates::CertificateDir;
+use anyhow::Result;
 use cli::dev_endpoints::DevTlsFiles;
 use serde::Serialize;
 use std::pin::Pin;
@@ -27,7 +28,7 @@ pub(super) async fn show(
     supervisor: &mut Supervisor,
     formatter: &mut impl LineFormat,
     stop: &mut Pin<&mut impl Future<Output = ()>>,
-) -> Result<(), String> {
+) -> Result<()> {
     if !print(formatter.ready(supervisor)) {
         return Ok(());
     }

@@ -4,6 +4,7 @@
 use super::cluster_view::ClusterView;
 use super::plan::MemberPlan;
 use super::supervisor::Supervisor;
+use anyhow::{Context, Result, anyhow};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::io::AsyncWriteExt;
 use tokio::process::ChildStdin;
@@ -66,7 +67,7 @@ impl Supervisor {
     /// Cuts the link between two members, or heals it.
     pub(super) fn cut(&mut self, names: &[String; 2], cut: bool) {
         let message = match resolve_link(&self.cluster, names) {
-            Err(reason) => reason,
+            Err(error) => format!("{error:#}"),
             Ok(ends) => {
                 self.links.change(ends, cut, &self.plans);
                 let [one, other] = names;
@@ -82,19 +83,19 @@ impl Supervisor {
 }
 
 /// Resolves two member names to indexes and checks that their link can be cut.
-fn resolve_link(cluster: &ClusterView, names: &[String; 2]) -> Result<[usize; 2], String> {
+fn resolve_link(cluster: &ClusterView, names: &[String; 2]) -> Result<[usize; 2]> {
     let find = |name: &String| {
         let index = cluster.members.iter().position(|member| member.name == *name && !member.removed);
-        let index = index.ok_or_else(|| format!("unknown member {name}"))?;
+        let index = index.with_context(|| format!("unknown member {name}"))?;
         match cluster.members[index].pid() {
             Some(_) if cluster.members[index].managed_pid().is_none() => {
-                Err(format!("{name} was started manually: only links between members started by `quorate dev` can be cut"))
+                Err(anyhow!("{name} was started manually: only links between members started by `quorate dev` can be cut"))
             }
             _ => Ok(index),
         }
     };
     let [one, other] = [find(&names[0])?, find(&names[1])?];
-    if one == other { Err(format!("{} has no link to itself", names[0])) } else { Ok([one, other]) }
+    if one == other { Err(anyhow!("{} has no link to itself", names[0])) } else { Ok([one, other]) }
 }
 
 #[cfg(test)]
@@ -109,8 +110,8 @@ mod tests {
         let names = |one: &str, other: &str| [one.to_owned(), other.to_owned()];
         cluster.on_start(0, 101);
         assert_eq!(resolve_link(&cluster, &names("m3", "m1")), Ok([2, 0]), "a member can be partitioned while it is down");
-        assert!(resolve_link(&cluster, &names("m1", "m4")).is_err_and(|reason| reason.contains("unknown member m4")));
-        assert!(resolve_link(&cluster, &names("m1", "m1")).is_err_and(|reason| reason.contains("no link to itself")));
+        assert!(resolve_link(&cluster, &names("m1", "m4")).is_err_and(|error| error.to_string().contains("unknown member m4")));
+        assert!(resolve_link(&cluster, &names("m1", "m1")).is_err_and(|error| error.to_string().contains("no link to itself")));
         cluster.members[1].removed = true;
         assert!(resolve_link(&cluster, &names("m1", "m2")).is_err());
     }

@@ -5,18 +5,22 @@ use super::flavor::ClusterKind;
 use super::plan::{self, MemberPlan};
 use super::supervisor::{Supervisor, SupervisorInput};
 use super::writer::TargetCluster;
+use anyhow::{Context, Result};
 use etcd_client::{TlsArgs, add_member, remove_member};
 
 /// A requested membership change and its result.
 pub(super) enum MemberChangeResult {
-    Added(MemberPlan, Result<(), String>),
-    Removed(usize, Result<(), String>),
+    Added(MemberPlan, Result<()>),
+    Removed(usize, Result<()>),
 }
 
 impl Supervisor {
     /// Requests that a member be added. Its process is started once the request succeeds.
     pub(super) fn add_member(&mut self) {
-        let Some(new) = self.may_change().then(|| plan::next(self.plans())).flatten() else { return };
+        if !self.may_change() {
+            return;
+        }
+        let Some(new) = plan::next(self.plans()) else { return };
         let (endpoints, tls, url) = (self.endpoints(), self.tls(), new.peer());
         self.cluster.log(format!("adding {} to the cluster", new.name));
         self.begin_change(move || MemberChangeResult::Added(new, add_member(endpoints, tls, url)));
@@ -24,8 +28,10 @@ impl Supervisor {
 
     /// Requests the removal of the last member, which then exits.
     pub(super) fn remove_member(&mut self) {
-        let present = self.cluster.members.iter().rposition(|member| !member.removed);
-        let Some(last) = present.filter(|_| self.may_change()) else { return };
+        let Some(last) = self.cluster.members.iter().rposition(|member| !member.removed) else { return };
+        if !self.may_change() {
+            return;
+        }
         let (endpoints, tls, name) = (self.endpoints(), self.tls(), self.cluster.members[last].name.clone());
         let warning = self.cluster.unresponsive_peers_warning(last);
         self.cluster.log(format!("removing {name} from the cluster{warning}"));
@@ -51,20 +57,20 @@ impl Supervisor {
     pub(super) fn on_membership_result(&mut self, change: MemberChangeResult) {
         self.change_in_flight = false;
         let result = match change {
-            MemberChangeResult::Added(_, Err(reason)) => Err(format!("failed to add member: {reason}")),
+            MemberChangeResult::Added(_, Err(error)) => Err(error.context("failed to add member")),
             // The member is already known to be removed, so the result of the request does not matter.
             MemberChangeResult::Removed(member, _) if self.cluster.members[member].removed => Ok(()),
-            MemberChangeResult::Removed(_, Err(reason)) => Err(format!("failed to remove member: {reason}")),
+            MemberChangeResult::Removed(_, Err(error)) => Err(error.context("failed to remove member")),
             MemberChangeResult::Added(new, Ok(())) => self.start_added(new),
             MemberChangeResult::Removed(member, Ok(())) => self.mark_removed(member),
         };
-        if let Err(reason) = result {
-            self.cluster.log(reason);
+        if let Err(error) = result {
+            self.cluster.log(format!("{error:#}"));
         }
     }
 
     /// Marks this member as removed from the cluster, no matter which client requested the removal.
-    pub(super) fn mark_removed(&mut self, member: usize) -> Result<(), String> {
+    pub(super) fn mark_removed(&mut self, member: usize) -> Result<()> {
         let departed = &mut self.cluster.members[member];
         departed.removed = true;
         let text = format!("{} was removed from the cluster and will stop", departed.name);
@@ -75,7 +81,7 @@ impl Supervisor {
         plan::record_removed(&self.plans()[member])
     }
 
-    fn start_added(&mut self, new: MemberPlan) -> Result<(), String> {
+    fn start_added(&mut self, new: MemberPlan) -> Result<()> {
         let mut members: Vec<MemberPlan> = self.current_members().cloned().collect();
         members.push(new.clone());
         plan::write_added(&new, &members)?;

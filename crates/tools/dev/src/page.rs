@@ -15,6 +15,7 @@ mod guard;
 
 use super::commands::PageCommand;
 use super::supervisor::SupervisorInput;
+use anyhow::{Context, Result};
 use bytes::Bytes;
 pub(super) use feed::ClusterViewPublisher;
 use guard::PageAccess;
@@ -45,13 +46,10 @@ struct PageHttpHandler {
 }
 
 /// Serves the web UI on an ephemeral port. Returns its URL, including the access key.
-pub(super) async fn open(
-    view: watch::Receiver<Arc<str>>,
-    commands: mpsc::UnboundedSender<SupervisorInput>,
-) -> Result<String, String> {
-    let listen_error = |error: std::io::Error| format!("cannot start the web UI: {error}");
-    let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(listen_error)?;
-    let port = listener.local_addr().map_err(listen_error)?.port();
+pub(super) async fn open(view: watch::Receiver<Arc<str>>, commands: mpsc::UnboundedSender<SupervisorInput>) -> Result<String> {
+    let context = "cannot start the web UI";
+    let listener = TcpListener::bind(("127.0.0.1", 0)).await.context(context)?;
+    let port = listener.local_addr().context(context)?.port();
     let guard = PageAccess::new(port);
     let address = guard.address();
     tokio::spawn(web::accept(listener, Arc::new(PageHttpHandler { guard, view, commands })));

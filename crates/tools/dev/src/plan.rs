@@ -12,6 +12,7 @@
 use super::flavor::ClusterKind;
 use crate::args;
 use crate::certificates::CertificateDir;
+use anyhow::{Context, Result, anyhow, bail};
 use cli::processes::{port_owner, wait_until_free};
 use etcd_migrate::data_dir::{DirContents, contents};
 use serde::{Deserialize, Serialize};
@@ -136,17 +137,17 @@ pub(super) fn cluster_dir(options: &args::DevArgs) -> PathBuf {
 }
 
 /// Plans the members for `options`. Fails if their ports are out of range.
-pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>, String> {
+pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>> {
     let stored = if options.fresh { None } else { try_read_layout(&cluster_dir(options)) };
     let ClusterLayout { flavor, members, observers, base_port, tls, added, removed } =
         ClusterLayout::of(options).with_changes_of(stored);
     let span = u32::from(members + observers - 1) * u32::from(PORT_STRIDE) + u32::from(flavor.highest_offset());
     if base_port == 0 || u32::from(base_port) + span > u32::from(u16::MAX) {
-        return Err(format!(
+        bail!(
             "--base-port {base_port} is out of range for {} members; expected 1 to {}",
             members + observers,
             u32::from(u16::MAX) - span
-        ));
+        );
     }
     let dir = cluster_dir(options);
     let member = |i: u16| {
@@ -190,17 +191,17 @@ pub(super) fn next(members: &[MemberPlan]) -> Option<MemberPlan> {
 }
 
 /// Writes the configuration of an added member and records it in the layout. `members` includes `new`.
-pub(super) fn write_added(new: &MemberPlan, members: &[MemberPlan]) -> Result<(), String> {
+pub(super) fn write_added(new: &MemberPlan, members: &[MemberPlan]) -> Result<()> {
     write(&new.config, &new.flavor.configuration(new, members))?;
     update_layout(new, |layout| layout.added.push(new.number))
 }
 
 /// Records a removal, so that the next `quorate dev` does not start the member.
-pub(super) fn record_removed(member: &MemberPlan) -> Result<(), String> {
+pub(super) fn record_removed(member: &MemberPlan) -> Result<()> {
     update_layout(member, |layout| layout.removed.push(member.number))
 }
 
-fn update_layout(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -> Result<(), String> {
+fn update_layout(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -> Result<()> {
     let dir = member.data_dir.parent().unwrap_or(Path::new("."));
     let Some(mut layout) = try_read_layout(dir) else { return Ok(()) };
     change(&mut layout);
@@ -208,13 +209,10 @@ fn update_layout(member: &MemberPlan, change: impl FnOnce(&mut ClusterLayout)) -
 }
 
 /// Checks the ports and the cluster directory, then writes the configuration files.
-pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result<(), String> {
+pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result<()> {
     for port in members.iter().flat_map(MemberPlan::ports) {
         if !wait_until_free(port) {
-            return Err(format!(
-                "port {port} is in use by {}; stop it, or choose other ports with --base-port",
-                port_owner(port)
-            ));
+            bail!("port {port} is in use by {}; stop it, or choose other ports with --base-port", port_owner(port));
         }
     }
     let dir = &cluster_dir(options);
@@ -229,16 +227,16 @@ pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result
             DirContents::Foreign(_) if layout.flavor == ClusterKind::Zookeeper && data_dir.join("version-2").is_dir() => {}
             DirContents::Foreign(_) if read_layout(dir)?.is_some_and(|stored| stored.flavor != layout.flavor) => {}
             DirContents::Foreign(description) => return Err(unusable_dir_error(&data_dir, &description)),
-            DirContents::Unreadable(reason) => return Err(format!("cannot read {}: {reason}", data_dir.display())),
+            DirContents::Unreadable(reason) => bail!("cannot read {}: {reason}", data_dir.display()),
         }
     }
     let stored = read_layout(dir)?;
     if options.fresh {
         for data_dir in member_dirs(dir) {
-            fs::remove_dir_all(&data_dir).map_err(|error| format!("--fresh cannot delete {}: {error}", data_dir.display()))?;
+            fs::remove_dir_all(&data_dir).with_context(|| format!("--fresh cannot delete {}", data_dir.display()))?;
         }
     } else if let Some(stored) = stored.filter(|stored| *stored != layout) {
-        return Err(format!(
+        bail!(
             "{} contains a cluster of {}{} with --base-port {}; start it with {}, choose another --dir, or delete it with \
              --fresh",
             dir.display(),
@@ -250,7 +248,7 @@ pub(super) fn prepare(options: &args::DevArgs, members: &[MemberPlan]) -> Result
             },
             stored.base_port,
             stored.options()
-        ));
+        );
     }
     write(&dir.join("cluster.json"), &serde_json::to_string(&layout).expect("serialize layout"))?;
     if layout.tls {
@@ -269,26 +267,26 @@ fn try_read_layout(dir: &Path) -> Option<ClusterLayout> {
 }
 
 /// Reads the layout stored in `dir`. Returns `None` if `dir` is empty or missing, and fails if it contains unrelated files.
-fn read_layout(dir: &Path) -> Result<Option<ClusterLayout>, String> {
+fn read_layout(dir: &Path) -> Result<Option<ClusterLayout>> {
     if let Ok(text) = fs::read_to_string(dir.join("cluster.json")) {
         return serde_json::from_str(&text)
             .map(Some)
-            .map_err(|error| format!("{} is corrupt ({error}); choose another --dir", dir.join("cluster.json").display()));
+            .map_err(|error| anyhow!("{} is corrupt ({error}); choose another --dir", dir.join("cluster.json").display()));
     }
     match contents(dir) {
         DirContents::Empty => {
-            fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+            fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
             Ok(None)
         }
         DirContents::Quorate => Err(unusable_dir_error(dir, "a single member's data, not a `quorate dev` cluster")),
         DirContents::Unrelated(name) => Err(unusable_dir_error(dir, &format!("files not created by Quorate ({name})"))),
         DirContents::Foreign(description) => Err(unusable_dir_error(dir, &description)),
-        DirContents::Unreadable(reason) => Err(format!("cannot read {}: {reason}", dir.display())),
+        DirContents::Unreadable(reason) => Err(anyhow!("cannot read {}: {reason}", dir.display())),
     }
 }
 
-fn unusable_dir_error(dir: &Path, description: &str) -> String {
-    format!("{} contains {description}; choose another directory with --dir", dir.display())
+fn unusable_dir_error(dir: &Path, description: &str) -> anyhow::Error {
+    anyhow!("{} contains {description}; choose another directory with --dir", dir.display())
 }
 
 /// Lists the existing member directories, including those left by an earlier, larger cluster.
@@ -301,8 +299,8 @@ fn member_dirs(dir: &Path) -> Vec<PathBuf> {
     dirs
 }
 
-pub(super) fn write(path: &Path, text: &str) -> Result<(), String> {
-    fs::write(path, text).map_err(|error| format!("cannot write {}: {error}", path.display()))
+pub(super) fn write(path: &Path, text: &str) -> Result<()> {
+    fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use super::flavor::ClusterKind;
 use super::supervisor::Supervisor;
 use super::terminal::{Line, Terminal, boxed, fit, plain};
 use super::{suggestions, wrap_command};
+use anyhow::{Context, Result};
 use crossterm::event::{self, Event, KeyCode, KeyEventKind, KeyModifiers};
 use crossterm::style::{ContentStyle, Stylize};
 use std::pin::Pin;
@@ -19,12 +20,12 @@ const COLUMN_WIDTHS: [usize; 6] = [6, 8, 13, 5, 8, 14];
 const HINTS_HEIGHT: usize = 7;
 
 /// Runs the UI until `stop` completes or the user presses q or Ctrl-C.
-pub(super) async fn show(supervisor: &mut Supervisor, stop: &mut Pin<&mut impl Future<Output = ()>>) -> Result<(), String> {
-    let mut terminal = Terminal::enter().map_err(|error| format!("cannot initialize the terminal: {error}"))?;
+pub(super) async fn show(supervisor: &mut Supervisor, stop: &mut Pin<&mut impl Future<Output = ()>>) -> Result<()> {
+    let mut terminal = Terminal::enter().context("cannot initialize the terminal")?;
     let mut keys = keys();
     loop {
         if let Err(error) = terminal.draw(|width, height| draw(supervisor, width, height)) {
-            break Err(format!("cannot write to the terminal: {error}"));
+            break Err(error).context("cannot write to the terminal");
         }
         tokio::select! {
             () = stop.as_mut() => break Ok(()),
@@ -101,7 +102,7 @@ fn cells([cells @ .., last]: [String; 7], style: ContentStyle) -> Line {
 
 fn row(flavor: ClusterKind, index: usize, member: &Member) -> Line {
     let number = |value: Option<u64>| value.map_or_else(String::new, |value| value.to_string());
-    let report = member.report.as_ref().filter(|_| member.responsive());
+    let report = member.current_report();
     let endpoint = match &member.state {
         ProcessState::Running { .. } => member.client.clone(),
         ProcessState::Down { restart: Some(at), .. } => {

@@ -9,6 +9,7 @@ use super::page::ClusterViewPublisher;
 use super::plan::MemberPlan;
 use super::writer::{BackgroundWriterHandle, FinishedWrite};
 use crate::certificates::CertificateDir;
+use anyhow::{Context, Result};
 use cli::processes::{current_executable, member_command, open_log, send};
 use etcd_server::FatalError;
 use runtime::cuts::CUT_ENV_VAR;
@@ -78,7 +79,7 @@ pub(super) struct Supervisor {
 
 impl Supervisor {
     /// Starts every member.
-    pub(super) fn start(plans: Vec<MemberPlan>, restart: bool) -> Result<Supervisor, String> {
+    pub(super) fn start(plans: Vec<MemberPlan>, restart: bool) -> Result<Supervisor> {
         let (sender, receiver) = mpsc::unbounded_channel();
         let flavor = plans.first().map_or(ClusterKind::Etcd, |member| member.flavor);
         let cluster = ClusterView::new(flavor, plans.iter().map(|member| (member.name.clone(), member.client(), member.peer())));
@@ -104,13 +105,13 @@ impl Supervisor {
     }
 
     /// Starts an added member, which must already be in the cluster view.
-    pub(super) fn supervise_added(&mut self, new: MemberPlan) -> Result<(), String> {
+    pub(super) fn supervise_added(&mut self, new: MemberPlan) -> Result<()> {
         self.plans.push(new);
         self.spawn_and_poll(self.plans.len() - 1)
     }
 
     /// Spawns a member and starts polling its status.
-    fn spawn_and_poll(&mut self, member: usize) -> Result<(), String> {
+    fn spawn_and_poll(&mut self, member: usize) -> Result<()> {
         self.feed.add_member(self.status_client.clone(), self.plans[member].status_url());
         self.spawn(member)?;
         tokio::spawn(poll_status(self.status_client.clone(), member, self.plans[member].status_url(), self.sender.clone()));
@@ -118,14 +119,14 @@ impl Supervisor {
     }
 
     /// Spawns a member's process, which is killed when the supervisor exits.
-    pub(super) fn spawn(&mut self, member: usize) -> Result<(), String> {
+    pub(super) fn spawn(&mut self, member: usize) -> Result<()> {
         let plan = &self.plans[member];
         let mut command = member_command(&current_executable(), plan.flavor.arguments(plan));
         command.env(CUT_ENV_VAR, self.links.blocked_addresses(member, &self.plans));
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(open_log(&plan.log)?);
         let mut child =
-            Command::from(command).kill_on_drop(true).spawn().map_err(|error| format!("cannot start {}: {error}", plan.name))?;
-        let pid = child.id().ok_or_else(|| format!("{} exited immediately", plan.name))?;
+            Command::from(command).kill_on_drop(true).spawn().with_context(|| format!("cannot start {}", plan.name))?;
+        let pid = child.id().with_context(|| format!("{} exited immediately", plan.name))?;
         self.cluster.on_start(member, pid);
         if let Some(input) = child.stdin.take() {
             self.links.register(member, input);
@@ -165,9 +166,9 @@ impl Supervisor {
                 let is_removed = status.success() && self.last_log_message(member).contains(&FatalError::Removed.to_string());
                 if is_removed
                     && !self.cluster.members[member].removed
-                    && let Err(reason) = self.mark_removed(member)
+                    && let Err(error) = self.mark_removed(member)
                 {
-                    self.cluster.log(reason);
+                    self.cluster.log(format!("{error:#}"));
                 }
                 let should_restart = self.restart && !self.stopping && !self.cluster.members[member].removed;
                 let restart = should_restart.then(|| Instant::now() + RESTART_DELAY);

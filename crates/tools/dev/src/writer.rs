@@ -77,7 +77,8 @@ fn write(target: &TargetCluster, text: &str, sender: &UnboundedSender<Supervisor
         ClusterKind::Etcd => etcd_client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),
         ClusterKind::Zookeeper => zookeeper_client::write_node(target.endpoints.clone(), NODE, text),
     };
-    FinishedWrite { at, took: u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX), failed: result.err() }
+    let took = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+    FinishedWrite { at, took, failed: result.err().map(|error| format!("{error:#}")) }
 }
 
 impl FinishedWrite {

@@ -26,6 +26,7 @@ mod stories;
 pub use recording::Protocol;
 pub use seed::seed_page;
 
+use anyhow::{Context, Result};
 use cli::signals::Signals;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -55,29 +56,27 @@ type RequestError = (StatusCode, String);
 /// Serves the page until a signal stops it.
 pub fn run(options: &args::LabArgs) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(CONCURRENT_SCRIPTS_MAX).build();
-    let result = runtime
-        .map_err(|error| format!("cannot start the async runtime: {error}"))
-        .and_then(|runtime| runtime.block_on(serve(options)));
+    let result = runtime.context("cannot start the async runtime").and_then(|runtime| runtime.block_on(serve(options)));
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(reason) => {
-            eprintln!("quorate lab: {reason}");
+        Err(error) => {
+            eprintln!("quorate lab: {error:#}");
             ExitCode::FAILURE
         }
     }
 }
 
-async fn serve(options: &args::LabArgs) -> Result<(), String> {
+async fn serve(options: &args::LabArgs) -> Result<()> {
     let mut signals = Signals::listen();
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     let listener = match options.port {
-        Some(port) => bind(port).await.map_err(|error| format!("--port {port}: {error}"))?,
+        Some(port) => bind(port).await.with_context(|| format!("--port {port}"))?,
         None => match bind(DEFAULT_PORT).await {
             Ok(listener) => listener,
-            Err(_) => bind(0).await.map_err(|error| format!("cannot bind a port for the web UI: {error}"))?,
+            Err(_) => bind(0).await.context("cannot bind a port for the web UI")?,
         },
     };
-    let port = listener.local_addr().map_err(|error| error.to_string())?.port();
+    let port = listener.local_addr()?.port();
     // Ignore a closed stdout.
     let _ = writeln!(std::io::stdout(), "http://127.0.0.1:{port}/  Open this URL in a browser. Press Ctrl-C to stop.");
     tokio::select! {

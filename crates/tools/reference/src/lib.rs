@@ -10,6 +10,7 @@ mod operations;
 mod table;
 mod zookeeper_metrics;
 
+use anyhow::{Context, Result};
 use std::fs;
 use std::path::Path;
 
@@ -58,11 +59,10 @@ fn pages() -> [(&'static str, String); 7] {
 }
 
 /// Writes all pages to `dir`.
-pub fn write(dir: &Path) -> Result<(), String> {
+pub fn write(dir: &Path) -> Result<()> {
     for (name, text) in pages() {
         let path = dir.join(name);
-        fs::write(&path, format!("{GENERATED_NOTICE}\n\n{text}"))
-            .map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        fs::write(&path, format!("{GENERATED_NOTICE}\n\n{text}")).with_context(|| format!("cannot write {}", path.display()))?;
     }
     Ok(())
 }

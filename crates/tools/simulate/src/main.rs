@@ -6,6 +6,7 @@
 
 mod args;
 
+use anyhow::{Context, Result, anyhow, bail};
 use args::SimArgs;
 use clap::Parser;
 use sim::{SimOptions, SimTarget};
@@ -31,7 +32,7 @@ fn main() -> ExitCode {
             Some(file) => film(&settings, file),
         },
         Ok((seeds, settings)) => sim::cli::run_many(seeds, options.time_limit, options.require_coverage, &settings),
-        Err(reason) => usage_error(&reason),
+        Err(error) => usage_error(&format!("{error:#}")),
     }
 }
 
@@ -54,38 +55,38 @@ fn usage_error(reason: &str) -> ExitCode {
     ExitCode::from(2)
 }
 
-fn settings(options: &SimArgs, seed: u64) -> Result<SimOptions, String> {
+fn settings(options: &SimArgs, seed: u64) -> Result<SimOptions> {
     let protocol = protocol(options)?;
     if options.observers > 0 && matches!(protocol, SimTarget::Raft | SimTarget::Etcd) {
-        return Err("--observers requires Zab: all simulated Raft members are voters".into());
+        bail!("--observers requires Zab: all simulated Raft members are voters");
     }
-    let off = options.off.iter().map(|name| name.parse().map_err(|error| format!("--off: {error}")));
+    let off = options.off.iter().map(|name| name.parse().context("--off"));
     let mut settings = SimOptions::new(seed);
     settings.scenario = options.scenario;
     settings.protocol = protocol;
     settings.members = usize::from(options.members);
     settings.observers = usize::from(options.observers);
     settings.seconds = options.seconds;
-    settings.disabled = off.collect::<Result<Vec<_>, String>>()?;
+    settings.disabled = off.collect::<Result<Vec<_>>>()?;
     settings.trace = options.trace;
     Ok(settings)
 }
 
 /// Resolves the simulation target. `--stack zookeeper` implies Zab, and `--stack etcd` implies Raft.
-fn protocol(options: &SimArgs) -> Result<SimTarget, String> {
+fn protocol(options: &SimArgs) -> Result<SimTarget> {
     let explicit = options.protocol.as_deref();
-    let protocol = explicit.unwrap_or("raft").parse().map_err(|error| format!("--protocol: {error}"))?;
+    let protocol = explicit.unwrap_or("raft").parse().context("--protocol")?;
     match (options.stack.as_str(), protocol) {
-        ("zookeeper", SimTarget::Raft) if explicit.is_some() => Err("--stack zookeeper requires --protocol zab".into()),
+        ("zookeeper", SimTarget::Raft) if explicit.is_some() => Err(anyhow!("--stack zookeeper requires --protocol zab")),
         ("zookeeper", _) => Ok(SimTarget::ZooKeeper),
-        ("etcd", SimTarget::Zab) => Err("--stack etcd requires --protocol raft".into()),
+        ("etcd", SimTarget::Zab) => Err(anyhow!("--stack etcd requires --protocol raft")),
         ("etcd", _) => Ok(SimTarget::Etcd),
         _ => Ok(protocol),
     }
 }
 
 /// Parses the seed range. Unlike in Rust, `1..2000` is inclusive.
-fn seeds(options: &SimArgs) -> Result<RangeInclusive<u64>, String> {
+fn seeds(options: &SimArgs) -> Result<RangeInclusive<u64>> {
     if let Some(seed) = options.seed {
         return Ok(seed..=seed);
     }
@@ -103,7 +104,7 @@ fn seeds(options: &SimArgs) -> Result<RangeInclusive<u64>, String> {
         .and_then(|(from, to)| Some(from.trim().parse().ok()?..=to.trim_start_matches('=').trim().parse().ok()?));
     parsed
         .filter(|seeds| !seeds.is_empty())
-        .ok_or_else(|| format!("invalid --seeds {text:?}: expected an inclusive range FROM..TO, such as 1..2000, or `random`"))
+        .with_context(|| format!("invalid --seeds {text:?}: expected an inclusive range FROM..TO, such as 1..2000, or `random`"))
 }
 
 #[cfg(test)]
@@ -116,11 +117,11 @@ mod tests {
 
     #[test]
     fn seed_range_is_inclusive() {
-        assert_eq!(seeds(&options("--seeds 1..2000")), Ok(1..=2000));
-        assert_eq!(seeds(&options("--seed 42")), Ok(42..=42));
-        assert_eq!(seeds(&options("")), Ok(DEFAULT_SEEDS));
-        assert_eq!(seeds(&options("--for 60")), Ok(UNBOUNDED_SEEDS));
-        assert_eq!(seeds(&options("--for 0.5s --seeds 7..9")), Ok(7..=9));
+        assert_eq!(seeds(&options("--seeds 1..2000")).unwrap(), 1..=2000);
+        assert_eq!(seeds(&options("--seed 42")).unwrap(), 42..=42);
+        assert_eq!(seeds(&options("")).unwrap(), DEFAULT_SEEDS);
+        assert_eq!(seeds(&options("--for 60")).unwrap(), UNBOUNDED_SEEDS);
+        assert_eq!(seeds(&options("--for 0.5s --seeds 7..9")).unwrap(), 7..=9);
         for bad in ["5..1", "1-5", "a..b"] {
             assert!(seeds(&options(&format!("--seeds {bad}"))).is_err(), "{bad}");
         }
@@ -137,7 +138,7 @@ mod tests {
     fn mechanisms_are_disabled_by_name() {
         let off = settings(&options("--seed 1 --off prevote,lease"), 1).expect("known mechanisms").disabled;
         assert_eq!(off, [sim::SwitchableMechanism::PreVote, sim::SwitchableMechanism::Lease]);
-        let error = settings(&options("--seed 1 --off gravity"), 1).expect_err("unknown mechanism");
+        let error = format!("{:#}", settings(&options("--seed 1 --off gravity"), 1).expect_err("unknown mechanism"));
         assert!(error.contains("gravity") && error.contains("check-quorum"), "{error}");
     }
 

@@ -1,9 +1,9 @@
 //! A cluster on loopback, with or without a backup, and the load on it.
 
-use super::Result;
 use crate::bench::count_failures;
 use crate::bench::server::{Addresses, Product, Server, etcd_flags, free_addresses};
 use crate::shell::read;
+use anyhow::{Context, Result, bail};
 use serde_json::Value;
 use std::fs;
 use std::io::{self, Write};
@@ -127,8 +127,10 @@ impl<'a> Cluster<'a> {
         let options = format!("--total {count} --value-size {value_bytes} --random-values --endpoints {}", endpoints.join(","));
         let report = self.query(&format!("bench {} {workload} {options} --keep --json", self.site.product.name()))?;
 
-        let rate = report["requests_per_second"].as_f64().filter(|_| count_failures(&report) == 0);
-        rate.ok_or_else(|| format!("the workload `{workload}` failed: {report}").into())
+        match report["requests_per_second"].as_f64() {
+            Some(rate) if count_failures(&report) == 0 => Ok(rate),
+            _ => bail!("the workload `{workload}` failed: {report}"),
+        }
     }
 
     fn version_at(&self, address: SocketAddr) -> Result<u64> {
@@ -140,7 +142,7 @@ impl<'a> Cluster<'a> {
             stream.write_all(b"srvr")?;
             io::read_to_string(stream)?.lines().find_map(|line| parse_zxid(line.strip_prefix("Zxid: ")?))
         };
-        version.ok_or_else(|| format!("{address} does not serve").into())
+        version.with_context(|| format!("{address} does not serve"))
     }
 
     fn query(&self, arguments: &str) -> Result<Value> {
@@ -157,7 +159,7 @@ fn wait(what: &str, condition: impl Fn() -> bool) -> Result<()> {
     let start = Instant::now();
     while !condition() {
         if start.elapsed() > TIMEOUT {
-            return Err(format!("timed out waiting for {what}").into());
+            bail!("timed out waiting for {what}");
         }
         thread::sleep(POLL_INTERVAL);
     }

@@ -23,7 +23,7 @@ impl<T: Read + Write + Send> Socket for T {}
 pub(super) fn create_certificate(dir: &Path) -> Result<Arc<ClientConfig>> {
     let arguments = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout - -subj /CN=server \
         -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=critical,CA:FALSE";
-    let pem = read(Command::new("openssl").args(arguments.split(' '))).map_err(Error::other)?;
+    let pem = read(Command::new("openssl").args(arguments.split(' '))).map_err(|error| Error::other(format!("{error:#}")))?;
     fs::write(dir.join(KEY_STORE), &pem)?;
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_slice(pem.as_bytes()).map_err(Error::other)?).map_err(Error::other)?;

@@ -4,8 +4,8 @@ pub(super) type Result<T> = std::result::Result<T, RecoverError>;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecoverError {
-    #[error("{0}")]
-    Archive(String),
+    #[error("{0:#}")]
+    Archive(anyhow::Error),
     #[error("--{option} does not apply: the archive is a backup of {product}")]
     OtherProduct { option: &'static str, product: String },
     #[error("invalid path {0:?}: expected an absolute path, such as /app")]
@@ -18,12 +18,12 @@ pub(crate) enum RecoverError {
     OutsideExclusion(String),
     #[error("--exclude \"{exclusion}\" matches nothing in the archive at {point}; check the name, or remove the option")]
     EmptyExclusion { exclusion: String, point: String },
-    #[error("cannot connect to the cluster: {0}")]
-    Connect(String),
-    #[error("cannot read from the cluster: {0}")]
-    Read(String),
-    #[error("cannot write to the cluster: {0}")]
-    Write(String),
+    #[error("cannot connect to the cluster: {0:#}")]
+    Connect(anyhow::Error),
+    #[error("cannot read from the cluster: {0:#}")]
+    Read(anyhow::Error),
+    #[error("cannot write to the cluster: {0:#}")]
+    Write(anyhow::Error),
     #[error("the archive has nothing under \"{selection}\" at {point}; check the name, or choose a point before the deletion")]
     EmptySelection { selection: String, point: String },
     #[error("{cause}. {written} of {planned} planned writes are confirmed; fix the cause, and repeat the command to continue")]

@@ -7,7 +7,7 @@
 
 use super::covers;
 use super::writes::Writes;
-use crate::Result;
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use consensus::{Entry, Position, SmallSet};
 use etcd_storage::{DataFileSurvey, LostRows, SurveyedCommit};
@@ -89,7 +89,7 @@ impl History {
     pub(super) fn load(&self, stored: &StoredChange, placeholder: &Bytes) -> Result<KeyChange> {
         let Some(range) = &stored.value else { return Ok(with_value(&stored.mark, placeholder.clone())) };
         let mut value = vec![0; (range.end - range.start) as usize];
-        self.values.read_at(range.start, &mut value).map_err(|error| format!("cannot read a temporary file: {error}"))?;
+        self.values.read_at(range.start, &mut value).map_err(|error| anyhow!("cannot read a temporary file: {error}"))?;
         Ok(with_value(&stored.mark, value.into()))
     }
 

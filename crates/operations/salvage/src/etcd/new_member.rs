@@ -1,8 +1,8 @@
 //! Writes the salvaged keyspace as the only member of a new cluster.
 
 use super::replay::Replay;
-use crate::Result;
 use crate::report::{LostRevision, Salvage, key_name};
+use anyhow::{Result, bail};
 use bytes::Bytes;
 use consensus::{HardState, Position, SmallSet};
 use etcd_storage::layout::Layout;
@@ -72,7 +72,7 @@ pub(super) fn create(
 ) -> Result<Machine> {
     let sizes = DataFileCacheSizes::default();
     let OpenOutcome::Blank(blank) = open_keyspace(Layout::current(dir).disk(Disk::real), LogOptions::default(), sizes)? else {
-        return Err(format!("another process has created a member in {}", dir.display()).into());
+        bail!("another process has created a member in {}", dir.display());
     };
     let mut preamble = head.encode();
     for (&id, &ttl) in lease_ttls {
@@ -93,7 +93,7 @@ fn member_spec(old: Option<&Member>, mut peer_urls: Vec<Url>) -> Result<MemberSp
         peer_urls.extend(old.iter().flat_map(|old| &old.peer_urls).filter_map(|url| Url::parse(url).ok()));
     }
     if peer_urls.is_empty() {
-        peer_urls.push(Url::parse("http://localhost:2380").map_err(|error| error.to_string())?);
+        peer_urls.push(Url::parse("http://localhost:2380")?);
     }
     peer_urls.sort_by_key(Url::to_string);
     Ok(MemberSpec { name: old.map_or("default", |old| &old.name).to_owned(), peer_urls })

@@ -6,8 +6,8 @@
 use super::history::History;
 use super::new_member::create;
 use super::writes::Writes;
-use crate::Result;
 use crate::report::{LostWrites, Salvage, Unit};
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use consensus::{Entry, HardState, Position, StateMachine};
 use etcd_storage::Machine;
@@ -83,7 +83,9 @@ impl Replay {
         let batch = self.machine.flush();
         self.machine.values().file().write(&batch)?;
         self.machine.flushed();
-        self.machine.values_mut().take_error().map_or(Ok(()), Err)?;
+        if let Some(error) = self.machine.values_mut().take_error() {
+            return Err(error.into());
+        }
         Ok(SnapshotHead::decode(&batch.head)?)
     }
 
@@ -141,13 +143,13 @@ impl Replay {
             // No revision that a client has seen may get another meaning.
             let revision = self.machine.revision();
             let amount = revision_after_restore(revision, wall()) - revision;
-            self.machine.bump_revision(amount).map_err(|_| "the revision is too high to be increased")?;
+            self.machine.bump_revision(amount).map_err(|_| anyhow!("the revision is too high to be increased"))?;
         }
         Ok(())
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<()> {
-        let decoded = codec::decode(entry).map_err(|error| format!("cannot replay WAL entry {}: {error}", entry.position))?;
+        let decoded = codec::decode(entry).map_err(|error| anyhow!("cannot replay WAL entry {}: {error}", entry.position))?;
         if let Some(command) = decoded.command {
             self.apply_command(entry.position, &command)?;
         }

@@ -4,8 +4,8 @@
 //! last digest matches, later transactions have overwritten everything that the gaps contained.
 
 use super::fragments::logged_paths;
-use crate::Result;
 use crate::report::{LostWrites, Salvage, Unit, key_name};
+use anyhow::{Result, anyhow, bail};
 use consensus::{Position, StateMachine};
 use std::collections::{BTreeMap, BTreeSet};
 use znodes::{Acl, Change, MultiOpResult, OpResponse, Permissions, Tree, TreeDigest, Txn, TxnOpCode};
@@ -50,7 +50,7 @@ impl Replay {
         let snapshots = || survey.corrupt_snapshots.iter().map(|snapshot| snapshot.position);
         for (&position, payload) in survey.log.transactions.iter().filter(|(position, _)| **position > base) {
             let txn =
-                txn::decode(payload).map_err(|error| format!("cannot replay transaction {:#x}: {error}", position.zxid()))?;
+                txn::decode(payload).map_err(|error| anyhow!("cannot replay transaction {:#x}: {error}", position.zxid()))?;
             let (previous, matched) = (replay.end, replay.digest_matches);
             replay.apply(txn)?;
             // Zxids do not reveal a gap before a new epoch.
@@ -148,13 +148,16 @@ impl Replay {
     fn apply(&mut self, mut txn: Txn) -> Result<()> {
         let (position, previous) = (txn.header.position, self.end);
         let digest = txn.digest.filter(|digest| digest.version == TreeDigest::VERSION);
-        let changes = match txn.change {
+        let mut changes = match txn.change {
             Change::Multi(changes) => changes,
             change => vec![(txn.header.kind, change)],
         };
         let is_rejected = changes.iter().any(|(_, change)| matches!(change, Change::Error { .. }));
+        if is_rejected {
+            changes.clear();
+        }
         let mut applied = Vec::new();
-        for (kind, change) in changes.into_iter().filter(|_| !is_rejected) {
+        for (kind, change) in changes {
             self.track(&change, position);
             // The node's deletion was lost. A node that a fuzzy snapshot has from a later transaction stays.
             if let Change::Create { path, .. } = &change
@@ -170,7 +173,7 @@ impl Replay {
         let mismatches = self.tree.digest_mismatches().0;
         let results = match self.tree.apply(position, txn, &mut Vec::new()) {
             Ok(OpResponse::Multi(results)) => results,
-            other => Err(format!("cannot replay transaction {:#x}: {other:?}", position.zxid()))?,
+            other => bail!("cannot replay transaction {:#x}: {other:?}", position.zxid()),
         };
         let failed = paths.into_iter().zip(results).filter(|(_, result)| matches!(result, MultiOpResult::Failed { .. }));
         self.unapplied.extend(failed.filter_map(|(path, _)| path));

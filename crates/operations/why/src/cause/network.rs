@@ -33,7 +33,10 @@ impl LeadershipEndEvidence<'_> {
             Some(((&entry.member, peer), (round_trip_ms, timeout_ms)))
         });
         let slow_links: BTreeMap<_, _> = slow_links.collect();
-        let (rtt_ms, timeout) = slow_links.values().next().filter(|_| slow_links.len() > 1)?;
+        if slow_links.len() < 2 {
+            return None;
+        }
+        let (rtt_ms, timeout) = slow_links.values().next()?;
         let description = format!(
             "the election timeout of {timeout} ms is too short for this network: the round-trip time to a peer was {rtt_ms} ms"
         );

@@ -211,7 +211,10 @@ impl LeadershipEndEvidence<'_> {
 
     /// Fallback for when the only evidence is a restart in the leader's own journal.
     pub(super) fn restarted(&self) -> Option<LeadershipLossCause> {
-        let restart = format_time(self.restarted_at().filter(|_| self.outage_start.is_none() || !self.leader_survived())?);
+        let restart = format_time(self.restarted_at()?);
+        if self.outage_start.is_some() && self.leader_survived() {
+            return None;
+        }
         let leader = self.leader_name();
         let description =
             format!("{leader}'s process died: it was killed or crashed, or its host went down; it restarted at {restart}");

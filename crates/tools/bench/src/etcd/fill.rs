@@ -11,6 +11,7 @@ use crate::load::etcd::{LoadClient, drive};
 use crate::load_result::line;
 use crate::usage::Usage;
 use crate::{progress, progress_callback};
+use anyhow::{Result, anyhow, bail};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
@@ -25,7 +26,7 @@ const WRITERS: u32 = 8;
 const SETTLE_TIME: Duration = Duration::from_secs(5);
 
 /// Measures memory usage with a large keyspace.
-pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &FillArgs) -> Result<String> {
     let servers = start_cluster(options, 1).await?;
     let report = run(options, &servers).await;
     servers.shutdown().await;
@@ -33,9 +34,9 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
 }
 
 /// Starts a new cluster, because existing data would skew the results.
-pub(super) async fn start_cluster(options: &FillArgs, default_members: u16) -> Result<Servers, String> {
+pub(super) async fn start_cluster(options: &FillArgs, default_members: u16) -> Result<Servers> {
     if !options.servers.endpoints.is_empty() {
-        return Err("this workload needs a newly started cluster; omit --endpoints".to_owned());
+        bail!("this workload needs a newly started cluster; omit --endpoints");
     }
     Servers::attach_or_start(&options.servers, default_members, &FLAGS).await
 }
@@ -47,7 +48,7 @@ struct MemberMemory {
     filled: Usage,
 }
 
-async fn run(options: &FillArgs, servers: &Servers) -> Result<String, String> {
+async fn run(options: &FillArgs, servers: &Servers) -> Result<String> {
     let usage = || servers.processes.iter().map(|(_, pid)| Usage::of(*pid).unwrap_or_default()).collect::<Vec<_>>();
     let (empty, start) = (usage(), Instant::now());
     write(options, servers).await?;
@@ -118,7 +119,7 @@ fn values(options: &FillArgs) -> Values {
 }
 
 /// Fills an empty cluster.
-pub(super) async fn write(options: &FillArgs, servers: &Servers) -> Result<(), String> {
+pub(super) async fn write(options: &FillArgs, servers: &Servers) -> Result<()> {
     let connections = connect(&servers.members, WRITERS, None).await?;
     let bar = progress(options.keys);
     let filled = fill(&connections, options.keys, options.key_size, &values(options), options.batch, &bar).await;
@@ -134,7 +135,7 @@ pub(super) async fn fill(
     values: &Values,
     batch: u16,
     bar: &ProgressBar,
-) -> Result<(), String> {
+) -> Result<()> {
     let batch = u64::from(batch);
     let writer = |index: usize| Writer {
         client: keys::client(&connections[index % connections.len()]),
@@ -147,7 +148,7 @@ pub(super) async fn fill(
     let writers = (0..WRITERS as usize).map(writer).collect();
     let stats = drive(writers, keys.div_ceil(batch), progress_callback(&ProgressBar::hidden())).await?;
     match stats.first_error {
-        Some(error) => Err(format!("failed to write all keys: {error}")),
+        Some(error) => Err(anyhow!("failed to write all keys: {error}")),
         None => Ok(()),
     }
 }

@@ -6,6 +6,7 @@ use crate::args::etcd::IdleArgs;
 use crate::load::etcd::keys::key;
 use crate::load_result::line;
 use crate::usage::Usage;
+use anyhow::{Result, bail};
 use bytes::Bytes;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -22,7 +23,7 @@ struct IdleMemberUsage {
     cpu: Duration,
 }
 
-pub(super) async fn measure(options: &IdleArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &IdleArgs) -> Result<String> {
     let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
     let result = run(options, &servers).await;
     servers.shutdown().await;
@@ -34,9 +35,9 @@ pub(super) async fn measure(options: &IdleArgs) -> Result<String, String> {
     })
 }
 
-async fn run(options: &IdleArgs, servers: &Servers) -> Result<(Vec<IdleMemberUsage>, Vec<IdleMemberUsage>), String> {
+async fn run(options: &IdleArgs, servers: &Servers) -> Result<(Vec<IdleMemberUsage>, Vec<IdleMemberUsage>)> {
     if servers.processes.is_empty() {
-        return Err("cannot measure resource usage: no member runs on this machine".to_owned());
+        bail!("cannot measure resource usage: no member runs on this machine");
     }
     let baseline = sample_usage(options, servers).await;
     if options.watchers == 0 {

@@ -16,6 +16,7 @@ use crate::load::etcd::keys::{self, PREFIX, clean};
 use crate::load::etcd::{LoadClient, drive};
 use crate::load_result::{LoadResult, UsageMeter};
 use crate::{progress, progress_callback};
+use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -43,9 +44,9 @@ const EVENT_TTL: i64 = 3660;
 /// Timeout for watchers to receive the last changes.
 const WATCH_DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &KubernetesArgs) -> Result<String> {
     if options.objects < options.clients {
-        return Err(format!("each client needs at least one object: pass --objects {} or more", options.clients));
+        bail!("each client needs at least one object: pass --objects {} or more", options.clients);
     }
     let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
     let result = run(options, &servers).await;
@@ -66,12 +67,12 @@ pub(super) async fn measure(options: &KubernetesArgs) -> Result<String, String> 
 }
 
 /// Returns the clients of a single apiserver that never compacts.
-pub(crate) async fn start_apiserver(connection: &Connection, clients: u32, objects: u32) -> Result<Vec<Controller>, String> {
+pub(crate) async fn start_apiserver(connection: &Connection, clients: u32, objects: u32) -> Result<Vec<Controller>> {
     start_controllers(std::slice::from_ref(connection), clients, objects, &Rc::new(SharedLoadState::new())).await
 }
 
 /// Also returns the number of compactions.
-async fn run(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult, u64), String> {
+async fn run(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult, u64)> {
     let connections = connect_all(&servers.members, options.apiservers as usize).await?;
     let shared = Rc::new(SharedLoadState {
         // Never compact the history of an external cluster.
@@ -87,7 +88,7 @@ async fn run(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult,
     let (expected, ended) = (shared.changes.get() * u64::from(options.apiservers), Instant::now());
     while shared.events_received.get() < expected {
         if ended.elapsed() > WATCH_DRAIN_TIMEOUT {
-            return Err(format!("watchers received only {} of {expected} events", shared.events_received.get()));
+            bail!("watchers received only {} of {expected} events", shared.events_received.get());
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -109,7 +110,7 @@ async fn start_controllers(
     clients: u32,
     objects: u32,
     shared: &Rc<SharedLoadState>,
-) -> Result<Vec<Controller>, String> {
+) -> Result<Vec<Controller>> {
     let mut controllers = Vec::new();
     for index in 0..clients {
         let objects = (index..objects).step_by(clients as usize).map(Object::new).collect();
@@ -119,7 +120,7 @@ async fn start_controllers(
     }
 
     let created = try_join_all(controllers.iter_mut().map(Controller::create_all)).await;
-    created.map_err(|status| format!("cannot create the objects: {}", status.message()))?;
+    created.map_err(|status| anyhow!("cannot create the objects: {}", status.message()))?;
     shared.changes.set(0);
 
     for connection in connections {
@@ -316,7 +317,10 @@ impl Controller {
         let mut request = RangeRequest { key, range_end, limit: PAGE_LIMIT, ..Default::default() };
         loop {
             let page = self.kv.range(request.clone()).await?.into_inner();
-            let Some(last) = page.kvs.last().filter(|_| page.more) else { return Ok(()) };
+            if !page.more {
+                return Ok(());
+            }
+            let Some(last) = page.kvs.last() else { return Ok(()) };
             request.key = [&last.key[..], &[0]].concat().into();
             if request.revision == 0 {
                 request.revision = page.header.map_or(0, |header| header.revision);

@@ -7,6 +7,7 @@ use crate::load::etcd::Connection;
 use crate::load::etcd::{LoadClient, drive};
 use crate::load_result::UsageMeter;
 use crate::{progress, progress_callback};
+use anyhow::{Result, anyhow};
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::lease_client::LeaseClient;
 use etcd_wire::pb::etcdserverpb::{
@@ -25,14 +26,14 @@ const TTL: i64 = 3600;
 /// Timeout for opening a keep-alive stream.
 const STREAM_OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) async fn measure(options: &LeaseArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &LeaseArgs) -> Result<String> {
     let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
     let report = run(options, &servers).await;
     servers.shutdown().await;
     report
 }
 
-async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String, String> {
+async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String> {
     let connections = connect(&servers.members, options.clients, options.connections).await?;
     let client_for = |index: usize| client(&connections[index % connections.len()]);
     let granted = Rc::new(RefCell::new(Vec::new()));
@@ -50,10 +51,10 @@ async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String, String> {
     for index in clients.clone() {
         let opened =
             tokio::time::timeout(STREAM_OPEN_TIMEOUT, KeepAliveClient::open(client_for(index), Rc::clone(&leases))).await;
-        let opened = opened.map_err(
-            |_| "timed out opening a keep-alive stream; if the member limits concurrent streams, increase --connections",
-        )?;
-        keep_alive_clients.push(opened.map_err(|status| status.message().to_owned())?);
+        let opened = opened.map_err(|_| {
+            anyhow!("timed out opening a keep-alive stream; if the member limits concurrent streams, increase --connections")
+        })?;
+        keep_alive_clients.push(opened.map_err(|status| anyhow!("{}", status.message()))?);
     }
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
@@ -94,11 +95,12 @@ async fn run(options: &LeaseArgs, servers: &Servers) -> Result<String, String> {
 }
 
 /// Checks that all granted leases exist.
-async fn verify_lease_count(connection: &Connection, granted: usize) -> Result<(), String> {
-    let listed = client(connection).lease_leases(LeaseLeasesRequest {}).await.map_err(|status| status.message().to_owned())?;
+async fn verify_lease_count(connection: &Connection, granted: usize) -> Result<()> {
+    let listed =
+        client(connection).lease_leases(LeaseLeasesRequest {}).await.map_err(|status| anyhow!("{}", status.message()))?;
     match listed.get_ref().leases.len() {
         count if count == granted => Ok(()),
-        count => Err(format!("granted {granted} leases, but the cluster lists {count}")),
+        count => Err(anyhow!("granted {granted} leases, but the cluster lists {count}")),
     }
 }
 

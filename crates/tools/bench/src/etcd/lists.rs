@@ -11,6 +11,7 @@ use crate::load::etcd::values::Values;
 use crate::load::etcd::{BackgroundListLoad, Scheduled, drive};
 use crate::load_result::{LoadResult, UsageMeter, line};
 use crate::{progress, progress_callback};
+use anyhow::Result;
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use serde_json::{Value, json};
@@ -24,7 +25,7 @@ const WRITTEN_KEYS: u64 = 10_000;
 /// Minimum duration of the concurrent phase. Otherwise a fast server could finish the puts before the first list arrives.
 const CONCURRENT_DURATION_MIN: Duration = Duration::from_secs(8);
 
-pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &ListArgs) -> Result<String> {
     let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
     let result = run(options, &servers).await;
     servers.shutdown().await;
@@ -55,7 +56,7 @@ pub(super) async fn measure(options: &ListArgs) -> Result<String, String> {
 }
 
 /// Returns the baseline result, the result with concurrent lists, and the number of bytes listed.
-async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadResult, u64), String> {
+async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadResult, u64)> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let listed_keys = u64::from(options.megabytes) * 1_000_000 / LISTED_VALUE_BYTES as u64;

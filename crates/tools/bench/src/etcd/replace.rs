@@ -7,6 +7,7 @@ use crate::args::etcd::FillArgs;
 use crate::load::etcd::keys::{self, key};
 use crate::load::etcd::{Connection, Target};
 use crate::load_result::line;
+use anyhow::{Context, Result, anyhow, bail};
 use etcd_wire::pb::etcdserverpb::cluster_client::ClusterClient;
 use etcd_wire::pb::etcdserverpb::{MemberAddRequest, MemberListRequest, MemberRemoveRequest, PutRequest};
 use rustix::process::Signal;
@@ -17,9 +18,9 @@ use std::time::{Duration, Instant};
 const SETTLE_TIME: Duration = Duration::from_secs(6);
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
-pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &FillArgs) -> Result<String> {
     if options.servers.members.is_some_and(|members| members < 3) {
-        return Err("this workload needs a quorum without the replaced member; use --members 3 or more".to_owned());
+        bail!("this workload needs a quorum without the replaced member; use --members 3 or more");
     }
     let mut servers = start_cluster(options, 3).await?;
     let elapsed = run(options, &mut servers).await;
@@ -36,7 +37,7 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
 }
 
 /// Replaces a follower. Returns the time from the start of the new process until it serves the last key.
-async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Duration, String> {
+async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Duration> {
     write(options, servers).await?;
     tokio::time::sleep(SETTLE_TIME).await;
     let cluster = servers.cluster.as_mut().expect("cluster is local");
@@ -44,11 +45,11 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Duration, Stri
     let replaced = (leader + 1) % endpoints.len();
     let connection = Connection::open(&Target::anonymous(&endpoints[leader])).await?;
     let mut client = ClusterClient::with_origin(connection.clone(), connection.origin());
-    let failed = |status: tonic::Status| format!("cannot replace a member: {}", status.message());
+    let failed = |status: tonic::Status| anyhow!("cannot replace a member: {}", status.message());
 
     let members = client.member_list(MemberListRequest::default()).await.map_err(failed)?.into_inner().members;
     let member = members.into_iter().find(|member| member.client_ur_ls.contains(&endpoints[replaced].url));
-    let member = member.ok_or_else(|| format!("{} is missing from the member list", endpoints[replaced]))?;
+    let member = member.with_context(|| format!("{} is missing from the member list", endpoints[replaced]))?;
     cluster.signal(replaced, Signal::KILL);
     cluster.reap(replaced).await;
     cluster.prepare_to_join(replaced)?;

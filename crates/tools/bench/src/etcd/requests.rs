@@ -9,6 +9,7 @@ use crate::load::etcd::values::Values;
 use crate::load::etcd::{Connection, Target};
 use crate::load_result::{LoadResult, UsageMeter};
 use crate::{progress, progress_callback};
+use anyhow::{Result, anyhow, bail};
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use serde_json::{Value, json};
@@ -27,7 +28,7 @@ fn name(kind: Kind) -> &'static str {
     }
 }
 
-pub(super) async fn measure(kind: Kind, options: &KeyWorkloadArgs) -> Result<String, String> {
+pub(super) async fn measure(kind: Kind, options: &KeyWorkloadArgs) -> Result<String> {
     let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
     let result = run(kind, options, &servers).await;
     servers.shutdown().await;
@@ -39,13 +40,13 @@ pub(super) async fn measure(kind: Kind, options: &KeyWorkloadArgs) -> Result<Str
     })
 }
 
-async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result<LoadResult, String> {
+async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result<LoadResult> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);
     let filled = match kind {
         Kind::Range | Kind::SerializableRange => options.fill.max(options.keys),
-        Kind::Txn if options.fill > 0 => return Err("the txn workload needs unwritten keys; omit --fill".to_owned()),
+        Kind::Txn if options.fill > 0 => bail!("the txn workload needs unwritten keys; omit --fill"),
         Kind::Put | Kind::Txn => options.fill,
     };
     if filled > 0 {
@@ -73,7 +74,7 @@ async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result
 }
 
 /// Opens `connections` connections, by default one per client, and warms each up with a request.
-pub(super) async fn connect(members: &[Target], clients: u32, connections: Option<u32>) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect(members: &[Target], clients: u32, connections: Option<u32>) -> Result<Vec<Connection>> {
     let count = connections.unwrap_or(clients.min(CONNECTIONS_MAX)).min(clients);
     let connections = connect_all(members, count as usize).await?;
     for connection in &connections {
@@ -81,7 +82,7 @@ pub(super) async fn connect(members: &[Target], clients: u32, connections: Optio
         keys::client(connection)
             .range(warm_up)
             .await
-            .map_err(|status| format!("{}: {}", connection.address(), status.message()))?;
+            .map_err(|status| anyhow!("{}: {}", connection.address(), status.message()))?;
     }
     Ok(connections)
 }

@@ -6,6 +6,7 @@ use crate::cluster::{EtcdServerProgram, LocalEtcdCluster};
 use crate::layout::ClusterLayout;
 use crate::load::etcd::{Connection, Target};
 use crate::usage::processes;
+use anyhow::{Result, bail};
 use etcd_client::Endpoint;
 
 /// The members under test.
@@ -22,17 +23,17 @@ impl Servers {
     /// Uses `--endpoints` if given. Otherwise starts a local cluster with `flags` and, by default, `count` members.
     ///
     /// `ETCDCTL_ENDPOINTS` is not read, so that a forgotten variable cannot put a production cluster under load.
-    pub(super) async fn attach_or_start(options: &Options, count: u16, flags: &[&str]) -> Result<Servers, String> {
+    pub(super) async fn attach_or_start(options: &Options, count: u16, flags: &[&str]) -> Result<Servers> {
         let (members, cluster): (Vec<Target>, _) = if options.endpoints.is_empty() {
             if options.client_tls.differs_from_environment() {
-                return Err(TLS_NEEDS_ENDPOINTS.to_owned());
+                bail!(TLS_NEEDS_ENDPOINTS);
             }
             if options.user.is_given() {
-                return Err(USER_NEEDS_ENDPOINTS.to_owned());
+                bail!(USER_NEEDS_ENDPOINTS);
             }
             let program = match options.peer {
                 EtcdServerKind::Quorate => EtcdServerProgram::quorate(options.binary.as_deref()),
-                EtcdServerKind::Go if options.threads.is_some() => return Err(THREADS_NEED_QUORATE.to_owned()),
+                EtcdServerKind::Go if options.threads.is_some() => bail!(THREADS_NEED_QUORATE),
                 EtcdServerKind::Go => EtcdServerProgram::go(options.binary.as_deref())?,
             };
             let threads = options.threads.map(|threads| format!("--threads={threads}"));
@@ -72,7 +73,7 @@ pub(super) fn implementation_name(options: &Options) -> &'static str {
 }
 
 /// Opens `count` connections, spread across the members.
-pub(super) async fn connect_all(members: &[Target], count: usize) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect_all(members: &[Target], count: usize) -> Result<Vec<Connection>> {
     let mut connections = Vec::new();
     for member in members.iter().cycle().take(count) {
         connections.push(Connection::open(member).await?);

@@ -5,6 +5,7 @@ use super::servers::{Servers, implementation_name};
 use crate::args::etcd::FillArgs;
 use crate::load::etcd::Connection;
 use crate::load_result::line;
+use anyhow::{Context, Result, anyhow};
 use etcd_wire::pb::etcdserverpb::SnapshotRequest;
 use etcd_wire::pb::etcdserverpb::maintenance_client::MaintenanceClient;
 use rustix::process::Signal;
@@ -18,7 +19,7 @@ struct Sizes {
     snapshot_bytes: u64,
 }
 
-pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &FillArgs) -> Result<String> {
     let mut servers = start_cluster(options, 1).await?;
     let sizes = run(options, &mut servers).await;
     servers.shutdown().await;
@@ -26,20 +27,20 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     Ok(if options.servers.output.is_json_for_etcd() { format_json(options, &sizes) } else { format_text(options, &sizes) })
 }
 
-async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Sizes, String> {
+async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Sizes> {
     write(options, servers).await?;
     let cluster = servers.cluster.as_mut().expect("cluster is local");
     cluster.wait_healthy().await?;
 
     let connection = Connection::open(&servers.members[0]).await?;
     let snapshot_bytes =
-        snapshot_size(connection).await.map_err(|status| format!("cannot read a snapshot: {}", status.message()))?;
+        snapshot_size(connection).await.map_err(|status| anyhow!("cannot read a snapshot: {}", status.message()))?;
 
     // A graceful stop flushes the last writes.
     cluster.signal(0, Signal::TERM);
     cluster.reap(0).await;
     let path = cluster.data_dir(0).join("member/snap/db");
-    let metadata = path.metadata().map_err(|error| format!("cannot read the size of {}: {error}", path.display()))?;
+    let metadata = path.metadata().with_context(|| format!("cannot read the size of {}", path.display()))?;
     Ok(Sizes { data_file_bytes: metadata.blocks() * 512, snapshot_bytes })
 }
 

@@ -11,6 +11,7 @@ use crate::load::etcd::keys::{self, PREFIX, RANGE_END, clean, key};
 use crate::load::etcd::{LoadClient, drive};
 use crate::load_result::{LoadResult, UsageMeter, line};
 use crate::{progress, progress_callback};
+use anyhow::Result;
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -20,7 +21,7 @@ use tonic::Status;
 /// Number of rounds per variant.
 const ROUNDS: u64 = 4;
 
-pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &WatchArgs) -> Result<String> {
     let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
     let result = run(options, &servers).await;
     servers.shutdown().await;
@@ -50,7 +51,7 @@ pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
 }
 
 /// Returns the results without and with stalled watchers.
-async fn run(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2], String> {
+async fn run(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2]> {
     let clients = &options.clients;
     let connections = connect(&servers.members, clients.clients, clients.connections).await?;
     let value = Bytes::from(vec![b'x'; clients.value_size]);

@@ -7,6 +7,7 @@ use crate::load::etcd::keys::{self, key};
 use crate::load::etcd::{Connection, Target};
 use crate::load_result::line;
 use crate::usage::{Usage, processes};
+use anyhow::{Result, anyhow};
 use etcd_client::Endpoint;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
 use rustix::process::Signal;
@@ -30,7 +31,7 @@ struct StartupResult {
     memory: u64,
 }
 
-pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &FillArgs) -> Result<String> {
     let mut servers = start_cluster(options, 1).await?;
     let starts = run(options, &mut servers).await;
     servers.shutdown().await;
@@ -38,7 +39,7 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String, String> {
     Ok(if options.servers.output.is_json_for_etcd() { format_json(options, &starts) } else { format_text(options, &starts) })
 }
 
-async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupResult>, String> {
+async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Vec<StartupResult>> {
     write(options, servers).await?;
     let last = key(options.keys - 1, options.key_size);
     let cluster = servers.cluster.as_mut().expect("cluster is local");
@@ -68,7 +69,7 @@ pub(super) async fn wait_readable(
     last: &bytes::Bytes,
     serializable: bool,
     spawned_at: Instant,
-) -> Result<Duration, String> {
+) -> Result<Duration> {
     while spawned_at.elapsed() < STARTUP_TIMEOUT {
         let read = RangeRequest { key: last.clone(), serializable, ..Default::default() };
         if let Ok(connection) = Connection::open(&Target::anonymous(member)).await
@@ -79,7 +80,7 @@ pub(super) async fn wait_readable(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-    Err(format!("{member} did not start serving within {} s", STARTUP_TIMEOUT.as_secs()))
+    Err(anyhow!("{member} did not start serving within {} s", STARTUP_TIMEOUT.as_secs()))
 }
 
 fn format_text(options: &FillArgs, starts: &[StartupResult]) -> String {

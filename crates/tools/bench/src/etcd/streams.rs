@@ -1,6 +1,7 @@
 //! Client-side watch streams.
 
 use crate::load::etcd::Connection;
+use anyhow::{Context, Result, anyhow, bail};
 use bytes::Bytes;
 use etcd_wire::grpc::Streaming;
 use etcd_wire::pb::etcdserverpb::watch_client::WatchClient;
@@ -22,16 +23,13 @@ pub(super) struct ClientWatchStream {
 
 impl ClientWatchStream {
     /// Opens a stream and waits until a watcher exists for each range. An empty range end selects a single key.
-    pub(super) async fn open(connection: &Connection, ranges: Vec<(Bytes, Bytes)>) -> Result<ClientWatchStream, String> {
+    pub(super) async fn open(connection: &Connection, ranges: Vec<(Bytes, Bytes)>) -> Result<ClientWatchStream> {
         let watcher = |(key, range_end)| WatchCreateRequest { key, range_end, ..Default::default() };
         ClientWatchStream::with_watchers(connection, ranges.into_iter().map(watcher).collect()).await
     }
 
     /// Opens a stream and waits until all `watchers` are created.
-    pub(super) async fn with_watchers(
-        connection: &Connection,
-        watchers: Vec<WatchCreateRequest>,
-    ) -> Result<ClientWatchStream, String> {
+    pub(super) async fn with_watchers(connection: &Connection, watchers: Vec<WatchCreateRequest>) -> Result<ClientWatchStream> {
         let count = watchers.len();
         let (requests, receiver) = mpsc::channel(64);
         let create = requests.clone();
@@ -51,20 +49,17 @@ impl ClientWatchStream {
             while created < count {
                 match responses.message().await.map_err(status_message)? {
                     Some(response) if response.canceled => {
-                        return Err(format!("failed to create a watcher: {}", response.cancel_reason));
+                        bail!("failed to create a watcher: {}", response.cancel_reason);
                     }
                     Some(response) => created += usize::from(response.created),
-                    None => return Err("the member closed the stream".to_owned()),
+                    None => bail!("the member closed the stream"),
                 }
             }
             Ok(responses)
         };
         let setup = tokio::time::timeout(CREATE_TIMEOUT, setup).await;
-        let responses = setup.map_err(|_| format!("failed to create {count} watchers within {} s", CREATE_TIMEOUT.as_secs()))?;
-        Ok(ClientWatchStream {
-            responses: responses.map_err(|error| format!("{}: {error}", connection.address()))?,
-            _requests: requests,
-        })
+        let responses = setup.map_err(|_| anyhow!("failed to create {count} watchers within {} s", CREATE_TIMEOUT.as_secs()))?;
+        Ok(ClientWatchStream { responses: responses.with_context(|| connection.address().to_string())?, _requests: requests })
     }
 
     pub(super) async fn next(&mut self) -> Result<Option<WatchResponse>, tonic::Status> {
@@ -72,8 +67,8 @@ impl ClientWatchStream {
     }
 }
 
-fn status_message(status: tonic::Status) -> String {
-    status.message().to_owned()
+fn status_message(status: tonic::Status) -> anyhow::Error {
+    anyhow!("{}", status.message())
 }
 
 /// Assigns the indexes `0..count` to `streams` round-robin.

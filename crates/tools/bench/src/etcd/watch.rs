@@ -10,6 +10,7 @@ use crate::load::etcd::keys::{self, clean, key};
 use crate::load::etcd::{LoadClient, Scheduled, drive};
 use crate::load_result::{LoadResult, UsageMeter};
 use crate::{progress, progress_callback};
+use anyhow::Result;
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd_wire::pb::etcdserverpb::PutRequest;
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -25,14 +26,14 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of connections shared by the streams.
 const CONNECTIONS_MAX: usize = 100;
 
-pub(super) async fn measure(options: &WatchArgs) -> Result<String, String> {
+pub(super) async fn measure(options: &WatchArgs) -> Result<String> {
     let servers = Servers::attach_or_start(&options.servers, 3, &[]).await?;
     let report = run(options, &servers).await;
     servers.shutdown().await;
     report
 }
 
-async fn run(options: &WatchArgs, servers: &Servers) -> Result<String, String> {
+async fn run(options: &WatchArgs, servers: &Servers) -> Result<String> {
     let clients = &options.clients;
     let watch_connections = connect_all(&servers.members, (options.streams as usize).min(CONNECTIONS_MAX)).await?;
     let start = Instant::now();

@@ -11,6 +11,7 @@
 
 use super::{isolation, proxy};
 use crate::layout::{ClusterLayout, MemberLayout};
+use anyhow::{Context, Result};
 use cli::processes::namespaces;
 use dev::certificates::CertificateDir;
 use std::fs;
@@ -45,15 +46,15 @@ struct Host {
 
 impl Network {
     /// Creates `count` hosts. With proxies, the name of each host resolves to its proxy.
-    pub(super) async fn create(dir: &Path, count: usize, has_proxies: bool) -> Result<Network, String> {
+    pub(super) async fn create(dir: &Path, count: usize, has_proxies: bool) -> Result<Network> {
         isolation::verify()?;
-        fs::create_dir_all(dir).map_err(|error| format!("cannot create {}: {error}", dir.display()))?;
+        fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
         let hosts = (1..).take(count).map(|number| Host { number, address_index: 0 }).collect();
         let network = Network { dir: dir.to_owned(), hosts, has_proxies, blocked: Vec::new() };
         // Reverse path filtering would extend a one-way partition to both directions.
         for (setting, value) in [("ip_forward", "1"), ("conf/all/rp_filter", "0"), ("conf/default/rp_filter", "0")] {
             let path = format!("/proc/sys/net/ipv4/{setting}");
-            fs::write(&path, value).map_err(|error| format!("cannot write {path}: {error}"))?;
+            fs::write(&path, value).with_context(|| format!("cannot write {path}"))?;
         }
         configure_router(format!("link set lo up\naddress add {ROUTER} dev lo\nroute add blackhole default\n")).await?;
         namespaces::mount_names(dir, &network.names())?;
@@ -70,7 +71,7 @@ impl Network {
     }
 
     /// Places one member on each host.
-    pub(super) fn layout(&self, peer_tls: bool) -> Result<ClusterLayout, String> {
+    pub(super) fn layout(&self, peer_tls: bool) -> Result<ClusterLayout> {
         if peer_tls {
             let mut names = vec![ROUTER.to_string()];
             for &host in &self.hosts {
@@ -107,7 +108,7 @@ impl Network {
     }
 
     /// Drops all packets on the links that match `filter`, and on no others.
-    pub(super) async fn block(&mut self, filter: impl Fn(Link) -> bool) -> Result<(), String> {
+    pub(super) async fn block(&mut self, filter: impl Fn(Link) -> bool) -> Result<()> {
         let blocked = self.links(filter);
         let rules = |action: &str, links: &[(Ipv4Addr, Ipv4Addr)]| -> String {
             links.iter().map(|(from, to)| format!("rule {action} from {from} to {to} blackhole\n")).collect()
@@ -118,7 +119,7 @@ impl Network {
     }
 
     /// Replaces a host's namespace, so that its kernel state is lost as in a power failure.
-    pub(super) async fn reboot(&mut self, index: usize, changes_address: bool) -> Result<(), String> {
+    pub(super) async fn reboot(&mut self, index: usize, changes_address: bool) -> Result<()> {
         let host = self.hosts[index];
         configure_router(format!("link delete dev {}\n", host.name())).await?;
         let namespace = namespaces::path(&self.dir, &host.name());
@@ -131,7 +132,7 @@ impl Network {
         self.add_host(index).await
     }
 
-    async fn add_host(&self, index: usize) -> Result<(), String> {
+    async fn add_host(&self, index: usize) -> Result<()> {
         let host = self.hosts[index];
         let (dir, name, peer_ip, client_ip) = (self.dir.clone(), host.name(), host.peer_ip(), host.client_ip());
         let commands = format!(
@@ -168,11 +169,11 @@ impl Host {
     }
 }
 
-async fn configure_router(commands: String) -> Result<(), String> {
+async fn configure_router(commands: String) -> Result<()> {
     blocking(move || namespaces::ip(&commands)).await
 }
 
 /// Keeps the clients and proxies running during `step`.
-async fn blocking(step: impl FnOnce() -> Result<(), String> + Send + 'static) -> Result<(), String> {
-    tokio::task::spawn_blocking(step).await.map_err(|error| error.to_string())?
+async fn blocking(step: impl FnOnce() -> Result<()> + Send + 'static) -> Result<()> {
+    tokio::task::spawn_blocking(step).await?
 }

@@ -3,6 +3,7 @@
 //! A packet socket receives a copy of each packet before the router drops it. One thread per link sends the copies on through a
 //! raw socket, in their original order.
 
+use anyhow::{Context, Result};
 use consensus::Rng;
 use rustix::io::Errno;
 use rustix::net::{SendFlags, sendto};
@@ -26,8 +27,8 @@ pub struct Impairment {
 }
 
 /// Relays the TCP packets between these source and destination addresses until the process exits.
-pub fn start(links: Vec<(Ipv4Addr, Ipv4Addr)>, impairment: Impairment) -> Result<(), String> {
-    let (capture, output) = open_sockets().map_err(|error| format!("cannot open raw sockets to relay packets: {error}"))?;
+pub fn start(links: Vec<(Ipv4Addr, Ipv4Addr)>, impairment: Impairment) -> Result<()> {
+    let (capture, output) = open_sockets().context("cannot open raw sockets to relay packets")?;
     let output = Arc::new(output);
     thread::spawn(move || {
         // A real network does not wait for the members' CPUs. Linux applies this to the thread and to those that it spawns.

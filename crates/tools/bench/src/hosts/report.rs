@@ -11,7 +11,7 @@ pub(super) struct Report(pub(super) Vec<(Run, RunResult)>);
 
 impl Report {
     pub(super) fn failures(&self) -> Vec<String> {
-        self.0.iter().filter_map(|(run, result)| Some(format!("{}: {}", run.name(), run.check(result).err()?))).collect()
+        self.0.iter().filter_map(|(run, result)| Some(format!("{}: {:#}", run.name(), run.check(result).err()?))).collect()
     }
 
     pub(super) fn markdown(&self) -> String {
@@ -39,7 +39,7 @@ impl Report {
                 "scenario": value_name(&run.scenario),
                 "peer_tls": run.peer_tls == PeerTls::On,
                 "measurements": result.as_ref().ok(),
-                "error": run.check(result).err(),
+                "error": run.check(result).err().map(|error| format!("{error:#}")),
             })
         });
         format!("{}\n", json!({"runs": runs.collect::<Value>()}))

@@ -2,6 +2,7 @@
 
 use crate::args::hosts::{PeerTls, Scenario};
 use crate::args::{FailoverArgs, FailoverServerKind, value_name};
+use anyhow::{Result, anyhow, bail};
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ pub(super) struct Run {
     pub(super) peer_tls: PeerTls,
 }
 
+/// What a worker process reports as JSON: its measurements, or its error message.
 pub(super) type RunResult = Result<Measurements, String>;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -45,14 +47,14 @@ pub(super) struct Round {
 
 impl Run {
     /// The runs that the options select, grouped by implementation.
-    pub(super) fn plan(options: &FailoverArgs) -> Result<Vec<Run>, String> {
+    pub(super) fn plan(options: &FailoverArgs) -> Result<Vec<Run>> {
         let mut servers = selected(&options.peer, |_| true);
         servers.sort_by_key(|server| !server.is_quorate());
         if options.binary.is_some() && !servers.iter().all(|server| server.shares_binary_with(servers[0])) {
-            return Err("--binary applies to one implementation; select it with --peer".to_owned());
+            bail!("--binary applies to one implementation; select it with --peer");
         }
         if options.kills == 0 {
-            return Err("invalid --kills 0: expected at least 1".to_owned());
+            bail!("invalid --kills 0: expected at least 1");
         }
         let tls_settings = selected(&options.hosts.peer_tls, |_| true);
         let mut runs = Vec::new();
@@ -70,18 +72,18 @@ impl Run {
     }
 
     /// No server may lose a write. The liveness of the originals is only reported.
-    pub(super) fn check(self, result: &RunResult) -> Result<(), String> {
-        let measurements = result.as_ref()?;
+    pub(super) fn check(self, result: &RunResult) -> Result<()> {
+        let measurements = result.as_ref().map_err(|message| anyhow!("{message}"))?;
         if measurements.lost_writes > 0 {
-            Err(format!("{} of {} acknowledged writes were lost", measurements.lost_writes, measurements.acknowledged_writes))
+            Err(anyhow!("{} of {} acknowledged writes were lost", measurements.lost_writes, measurements.acknowledged_writes))
         } else if !self.server.is_quorate() {
             Ok(())
         } else if self.scenario.forbids_elections() && measurements.leader_changes() > 0 {
-            Err(format!("needless elections: {}", measurements.leader_changes()))
+            Err(anyhow!("needless elections: {}", measurements.leader_changes()))
         } else if measurements.rounds.iter().any(|round| round.leaderless) {
-            Err("a connected majority elected no leader".to_owned())
+            Err(anyhow!("a connected majority elected no leader"))
         } else if !measurements.has_recovered() {
-            Err("a member did not serve again".to_owned())
+            Err(anyhow!("a member did not serve again"))
         } else {
             Ok(())
         }

@@ -10,13 +10,14 @@
 use super::history::History;
 use super::network::{Link, Network};
 use super::relay::{self, Impairment};
-use super::run::{Measurements, Round, Run, RunResult};
+use super::run::{Measurements, Round, Run};
 use super::snapshots;
 use crate::args::FailoverArgs;
 use crate::args::hosts::{PeerTls, Scenario};
 use crate::failover::SIGNAL_GRACE_PERIOD;
 use crate::failover_report::milliseconds;
 use crate::target::FailoverTestCluster;
+use anyhow::{Context, Result, bail};
 use rustix::process::Signal;
 use std::hash::{BuildHasher, RandomState};
 use std::path::Path;
@@ -55,7 +56,7 @@ pub(super) struct Testbed {
 
 impl Testbed {
     /// Returns once every member has acknowledged a write.
-    pub(super) async fn start(options: &FailoverArgs, run: Run, dir: &Path) -> Result<Testbed, String> {
+    pub(super) async fn start(options: &FailoverArgs, run: Run, dir: &Path) -> Result<Testbed> {
         let scenario = run.scenario;
         let member_count =
             if matches!(scenario, Scenario::LeaseTrap | Scenario::QuorumLoss) { 5 } else { options.members.into() };
@@ -71,11 +72,11 @@ impl Testbed {
         let (sender, receiver) = mpsc::unbounded_channel();
         cluster.start_writers(None, interval * member_count as u32, &sender).await?;
         let mut testbed = Testbed { scenario, member_count, network, cluster, history: History::new(receiver) };
-        testbed.wait_for_recovery().await.ok_or("a member acknowledged no write after its start")?;
+        testbed.wait_for_recovery().await.context("a member acknowledged no write after its start")?;
         Ok(testbed)
     }
 
-    pub(super) async fn measure(mut self, duration: Duration, failures_max: u32) -> RunResult {
+    pub(super) async fn measure(mut self, duration: Duration, failures_max: u32) -> Result<Measurements> {
         settle().await;
         let first_leader = self.cluster.wait_healthy().await?;
         let snapshots_before = self.snapshots_sent(first_leader).await?;
@@ -87,7 +88,7 @@ impl Testbed {
         {
             let (sent, rounds) = (after.saturating_sub(before), measurements.rounds.len());
             if sent < rounds as u64 {
-                return Err(format!("the leader sent only {sent} snapshots in {rounds} rounds"));
+                bail!("the leader sent only {sent} snapshots in {rounds} rounds");
             }
             measurements.snapshots_sent = Some(sent);
         }
@@ -95,7 +96,7 @@ impl Testbed {
         Ok(measurements)
     }
 
-    async fn rounds(&mut self, end: Instant, failures_max: u32) -> RunResult {
+    async fn rounds(&mut self, end: Instant, failures_max: u32) -> Result<Measurements> {
         let (mut rounds, mut periods) = (Vec::new(), Vec::new());
         // Each round starts where the previous one ended, so that no election is missed.
         let mut start = Instant::now();
@@ -138,7 +139,7 @@ impl Testbed {
     }
 
     /// Starts the impairment that lasts for the whole run, if the scenario has one.
-    async fn impair(&mut self, end: Instant) -> Result<(), String> {
+    async fn impair(&mut self, end: Instant) -> Result<()> {
         let impairment = match self.scenario {
             Scenario::Loss => Impairment { loss_percent: 10, ..Impairment::default() },
             Scenario::Delay => {
@@ -164,7 +165,7 @@ impl Testbed {
     }
 
     /// Returns `false` if writes should have resumed before the repair, but did not.
-    async fn fail_and_repair(&mut self, leader: usize, round: usize, end: Instant) -> Result<bool, String> {
+    async fn fail_and_repair(&mut self, leader: usize, round: usize, end: Instant) -> Result<bool> {
         let followers = self.followers(leader, round);
         let touches = |member: usize| move |(from, to): Link| from == member || to == member;
         match self.scenario {
@@ -215,7 +216,7 @@ impl Testbed {
     }
 
     /// Blocks links until writes resume, and returns whether they did.
-    async fn partition(&mut self, is_blocked: impl Fn(Link) -> bool) -> Result<bool, String> {
+    async fn partition(&mut self, is_blocked: impl Fn(Link) -> bool) -> Result<bool> {
         self.network.block(is_blocked).await?;
         let has_leader = self.wait_for_failover(FAILOVER_TIMEOUT).await;
         self.network.block(|_| false).await.map(|()| has_leader)
@@ -240,12 +241,12 @@ impl Testbed {
         self.history.wait_for_members(self.member_count, Instant::now(), RECOVERY_TIMEOUT).await
     }
 
-    async fn snapshots_sent(&self, leader: usize) -> Result<Option<u64>, String> {
+    async fn snapshots_sent(&self, leader: usize) -> Result<Option<u64>> {
         if self.scenario == Scenario::Snapshot { snapshots::count_sent(&self.cluster, leader).await.map(Some) } else { Ok(None) }
     }
 
     /// Reads all keys from every member that serves. Returns the numbers of acknowledged and of lost writes.
-    async fn verify_writes(&mut self, all_serve: bool) -> Result<(usize, usize), String> {
+    async fn verify_writes(&mut self, all_serve: bool) -> Result<(usize, usize)> {
         let read_at = Instant::now();
         let mut stored = Vec::new();
         for member in 0..self.member_count {
@@ -256,12 +257,12 @@ impl Testbed {
             }
             match keys {
                 Ok(keys) => stored.push(keys),
-                Err(error) if all_serve => return Err(format!("cannot read the keys of member {}: {error}", member + 1)),
+                Err(error) if all_serve => return Err(error.context(format!("cannot read the keys of member {}", member + 1))),
                 Err(_) => {}
             }
         }
         if stored.is_empty() {
-            return Err("no member served again".to_owned());
+            bail!("no member served again");
         }
         Ok(self.history.acknowledged_and_lost(read_at, &stored))
     }

@@ -3,6 +3,7 @@
 use crate::args::FailoverServerKind;
 use crate::target::FailoverTestCluster;
 use crate::{creates, puts};
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -28,7 +29,7 @@ pub(super) fn settings(server: FailoverServerKind) -> &'static [&'static str] {
     }
 }
 
-pub(super) async fn fill(cluster: &FailoverTestCluster) -> Result<(), String> {
+pub(super) async fn fill(cluster: &FailoverTestCluster) -> Result<()> {
     let (address, value) = (&cluster.client_addresses()[0], Bytes::from(vec![b'x'; VALUE_BYTES]));
     match cluster {
         FailoverTestCluster::Etcd(_) => puts::fill(address, VALUES, value).await,
@@ -37,7 +38,7 @@ pub(super) async fn fill(cluster: &FailoverTestCluster) -> Result<(), String> {
 }
 
 /// Prevents a stopped follower from catching up from the leader's log.
-pub(super) async fn outdate(cluster: &FailoverTestCluster, leader: usize, follower: usize) -> Result<(), String> {
+pub(super) async fn outdate(cluster: &FailoverTestCluster, leader: usize, follower: usize) -> Result<()> {
     match cluster {
         FailoverTestCluster::Etcd(_) => {
             tokio::time::sleep(LOG_RETENTION).await;
@@ -49,7 +50,7 @@ pub(super) async fn outdate(cluster: &FailoverTestCluster, leader: usize, follow
 }
 
 /// Reads the number of sent snapshots from a member's metrics.
-pub(super) async fn count_sent(cluster: &FailoverTestCluster, member: usize) -> Result<u64, String> {
+pub(super) async fn count_sent(cluster: &FailoverTestCluster, member: usize) -> Result<u64> {
     let (request, metric) = match cluster {
         FailoverTestCluster::Etcd(_) => {
             ("GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n", "etcd_network_snapshot_send_success")
@@ -64,6 +65,6 @@ pub(super) async fn count_sent(cluster: &FailoverTestCluster, member: usize) -> 
         stream.read_to_string(&mut response).await
     };
     let result = tokio::time::timeout(METRICS_TIMEOUT, exchange).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
-    result.map_err(|error| format!("cannot read the metrics of {address}: {error}"))?;
+    result.with_context(|| format!("cannot read the metrics of {address}"))?;
     Ok(response.lines().filter_map(|line| line.strip_prefix(metric)?.split_whitespace().last()?.parse::<u64>().ok()).sum())
 }

@@ -8,6 +8,7 @@ use crate::args::value_name;
 use crate::layout::ClusterLayout;
 use crate::load::RequestStats;
 use crate::target::FailoverTestCluster;
+use anyhow::{Context, Result, anyhow};
 use serde::Serialize;
 use std::convert::Infallible;
 use std::time::{Duration, Instant};
@@ -49,7 +50,7 @@ struct Latencies {
     write_ratio: f64,
 }
 
-pub(crate) async fn measure(options: &FairnessArgs) -> Result<String, String> {
+pub(crate) async fn measure(options: &FairnessArgs) -> Result<String> {
     let programs = Program::find_all(&options.servers, options.seconds)?;
     let mut rows = Vec::new();
     for (&kind, program) in options.servers.peer.iter().zip(&programs) {
@@ -60,7 +61,7 @@ pub(crate) async fn measure(options: &FairnessArgs) -> Result<String, String> {
         let cluster = program.start(layout, &[QUOTA_FLAG.to_owned()]).await?;
         let result = async { measure_member(&cluster, settle(&cluster, kind).await?, &name, options).await }.await;
         cluster.shutdown().await;
-        rows.extend(result.map_err(|error| format!("{name}: {error}"))?);
+        rows.extend(result.with_context(|| name.to_string())?);
     }
 
     if options.servers.output.is_json() {
@@ -81,12 +82,7 @@ pub(crate) async fn measure(options: &FairnessArgs) -> Result<String, String> {
     Ok(text)
 }
 
-async fn measure_member(
-    cluster: &FailoverTestCluster,
-    member: usize,
-    name: &str,
-    options: &FairnessArgs,
-) -> Result<Vec<Row>, String> {
+async fn measure_member(cluster: &FailoverTestCluster, member: usize, name: &str, options: &FairnessArgs) -> Result<Vec<Row>> {
     let server = match cluster {
         FailoverTestCluster::Etcd(cluster) => Server::Etcd(cluster.endpoints().swap_remove(member)),
         FailoverTestCluster::ZooKeeper(ensemble) => {
@@ -95,7 +91,7 @@ async fn measure_member(
         }
     };
 
-    let alone = measure_beside(&server, None, options.seconds).await.map_err(|error| error.to_string())?;
+    let alone = measure_beside(&server, None, options.seconds).await?;
     let measured = |[read_p99_ms, write_p99_ms]: [f64; 2]| {
         let (read_ratio, write_ratio) = (read_p99_ms / alone[0], write_p99_ms / alone[1]);
         Outcome::Measured(Latencies { read_p99_ms, write_p99_ms, read_ratio, write_ratio })
@@ -142,7 +138,7 @@ fn misbehave(
     is_stopped: oneshot::Receiver<Infallible>,
 ) -> Result<(), SampleError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| SampleError::Setup(format!("cannot start the async runtime: {error}")))?;
+    let runtime = runtime.context("cannot start the async runtime").map_err(SampleError::Setup)?;
 
     LocalSet::new().block_on(&runtime, async {
         let mut client = with_timeout(Client::open(server, 0)).await?;
@@ -163,7 +159,7 @@ fn misbehave(
             () = until_stopped => Ok(()),
             result = client.misbehave(noise) => {
                 let reason = result.err().map_or("it received a response".to_owned(), |error| error.to_string());
-                Err(SampleError::Setup(format!("the misbehaving client stopped early: {reason}")))
+                Err(SampleError::Setup(anyhow!("the misbehaving client stopped early: {reason}")))
             }
         }
     })

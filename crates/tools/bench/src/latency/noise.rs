@@ -4,6 +4,7 @@ use super::VALUE;
 use super::sampler::{SampleError, timed};
 use crate::load::etcd::{self, RequestWorkload, Target, keys};
 use crate::load::zookeeper::{self, ClientWorkload};
+use anyhow::anyhow;
 use bytes::Bytes;
 use etcd_client::Endpoint;
 use etcd_wire::pb::etcdserverpb::{PutRequest, RangeRequest};
@@ -130,7 +131,7 @@ impl Client {
                     .header("content-type", "application/grpc")
                     .body(tonic::body::Body::new(StreamBody::new(chunks)));
                 let response = connection.call(request.expect("the request is valid")).await;
-                response.map(drop).map_err(|error| SampleError::Setup(error.to_string()))
+                response.map(drop).map_err(|error| SampleError::Setup(anyhow!("{error}")))
             }
             Client::ZooKeeper(mut connection, _) => {
                 connection.send(&length).await?;

@@ -63,8 +63,9 @@ pub(super) async fn with_timeout<T>(future: impl Future<Output = Result<T, Sampl
     tokio::time::timeout(TIMEOUT, future).await.map_err(|_| SampleError::Timeout)?
 }
 
+#[derive(Debug)]
 pub(super) enum SampleError {
-    Setup(String),
+    Setup(anyhow::Error),
     Etcd(tonic::Status),
     ZooKeeper(ClientError),
     UnexpectedReply(&'static str),
@@ -84,10 +85,13 @@ impl From<ClientError> for SampleError {
     }
 }
 
+impl std::error::Error for SampleError {}
+
 impl fmt::Display for SampleError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            SampleError::Setup(reason) | SampleError::ZooKeeper(ClientError::Connection(reason)) => f.write_str(reason),
+            SampleError::Setup(error) => write!(f, "{error:#}"),
+            SampleError::ZooKeeper(ClientError::Connection(reason)) => f.write_str(reason),
             SampleError::Etcd(status) => write!(f, "a request failed: {}", status.message()),
             SampleError::ZooKeeper(ClientError::Rejected(code)) => write!(f, "a request failed with error {code}"),
             SampleError::UnexpectedReply(request) => write!(f, "unexpected reply to {request}"),

@@ -1,5 +1,6 @@
 //! Request statistics collected by the clients.
 
+use anyhow::{Result, anyhow};
 use hdrhistogram::Histogram;
 use std::time::Duration;
 
@@ -34,9 +35,9 @@ impl RequestStats {
     }
 
     /// Fails if there were only errors.
-    pub(crate) fn require_success(self) -> Result<RequestStats, String> {
+    pub(crate) fn require_success(self) -> Result<RequestStats> {
         match &self.first_error {
-            Some(reason) if self.latency.is_empty() => Err(format!("all requests failed; first error: {reason}")),
+            Some(reason) if self.latency.is_empty() => Err(anyhow!("all requests failed; first error: {reason}")),
             _ => Ok(self),
         }
     }

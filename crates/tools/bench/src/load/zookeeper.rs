@@ -1,6 +1,7 @@
 //! ZooKeeper workload of one client, with a fixed number of requests in flight.
 
 use crate::load::{PROGRESS_EVERY, ProgressCallback, RequestStats, randomize};
+use anyhow::{Context, Result, bail};
 use bytes::{Bytes, BytesMut};
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -47,11 +48,10 @@ impl ClientWorkload {
         (stream, received): (&mut Stream, &mut BytesMut),
         stats: &RefCell<RequestStats>,
         progress: ProgressCallback,
-    ) -> Result<(), String> {
+    ) -> Result<()> {
         let mut in_flight: VecDeque<Instant> = VecDeque::with_capacity(self.window);
         let (mut sent, mut completed) = (0, 0);
         let mut out = BytesMut::new();
-        let io_error = |error: std::io::Error| error.to_string();
         while completed < self.count {
             let now = Instant::now();
             while sent < self.count && in_flight.len() < self.window {
@@ -60,25 +60,23 @@ impl ClientWorkload {
                 sent += 1;
             }
             if !out.is_empty() {
-                stream.write_all(&out).await.map_err(io_error)?;
-                stream.flush().await.map_err(io_error)?;
+                stream.write_all(&out).await?;
+                stream.flush().await?;
                 out.clear();
             }
-            if stream.read_buf(received).await.map_err(io_error)? == 0 {
-                return Err("the server closed the connection".to_owned());
+            if stream.read_buf(received).await? == 0 {
+                bail!("the server closed the connection");
             }
             let now = Instant::now();
             let mut stats = stats.borrow_mut();
-            while let Some(frame) =
-                client::frame(received, self.value.len() + REPLY_OVERHEAD_BYTES).map_err(|error| error.to_string())?
-            {
+            while let Some(frame) = client::frame(received, self.value.len() + REPLY_OVERHEAD_BYTES)? {
                 // Replies arrive in request order.
-                let sent_at = in_flight.pop_front().ok_or("received a reply with no request pending")?;
+                let sent_at = in_flight.pop_front().context("received a reply with no request pending")?;
                 // xid, zxid, err
                 match frame.get(12..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes) {
                     Some(0) => stats.record_success(now - sent_at),
                     Some(code) => stats.failed(&format!("error {code}")),
-                    None => return Err("received a truncated reply".to_owned()),
+                    None => bail!("received a truncated reply"),
                 }
                 completed += 1;
                 if completed.is_multiple_of(PROGRESS_EVERY) {

@@ -4,6 +4,7 @@ use crate::args::{ZooKeeperBenchArgs, ZooKeeperWorkload};
 use crate::load::RequestStats;
 use crate::load::zookeeper::{ClientWorkload, Kind, create};
 use crate::progress_callback;
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use indicatif::ProgressBar;
 use std::cell::{Cell, RefCell};
@@ -23,18 +24,13 @@ pub(super) fn root() -> String {
 }
 
 /// Connects `count` clients, round-robin across `servers`.
-pub(super) async fn connect(
-    servers: &[String],
-    tls: &ZkTlsArgs,
-    digest: Option<&Bytes>,
-    count: u32,
-) -> Result<Vec<Connection>, String> {
+pub(super) async fn connect(servers: &[String], tls: &ZkTlsArgs, digest: Option<&Bytes>, count: u32) -> Result<Vec<Connection>> {
     let mut clients = Vec::new();
     for index in 0..count as usize {
         let client = Connection::handshake(&servers[index % servers.len()], tls, &Default::default(), SESSION_TIMEOUT, 0).await;
-        let mut client = client.map_err(|error| error_message(&error))?;
+        let mut client = client.map_err(|error| anyhow!(error_message(&error)))?;
         if digest.is_some() {
-            client.authenticate("digest", digest.cloned()).await.map_err(|error| error_message(&error))?;
+            client.authenticate("digest", digest.cloned()).await.map_err(|error| anyhow!(error_message(&error)))?;
         }
         clients.push(client);
     }
@@ -42,11 +38,11 @@ pub(super) async fn connect(
 }
 
 /// Creates the node that each client reads or writes.
-pub(super) async fn prepare(clients: &mut [Connection], value: &Bytes) -> Result<(), String> {
+pub(super) async fn prepare(clients: &mut [Connection], value: &Bytes) -> Result<()> {
     let Some(first) = clients.first_mut() else { return Ok(()) };
-    first.write(create(root(), &Bytes::new())).await.map_err(|error| error_message(&error))?;
+    first.write(create(root(), &Bytes::new())).await.map_err(|error| anyhow!(error_message(&error)))?;
     for (index, client) in clients.iter_mut().enumerate() {
-        client.write(create(node(index), value)).await.map_err(|error| error_message(&error))?;
+        client.write(create(node(index), value)).await.map_err(|error| anyhow!(error_message(&error)))?;
     }
     Ok(())
 }
@@ -57,7 +53,7 @@ pub(super) async fn run(
     options: &ZooKeeperBenchArgs,
     value: &Bytes,
     bar: &ProgressBar,
-) -> Result<(Vec<Connection>, RequestStats), String> {
+) -> Result<(Vec<Connection>, RequestStats)> {
     let count = clients.len() as u64;
     let stats = Rc::new(RefCell::new(RequestStats::default()));
     let tasks = tokio::task::LocalSet::new();
@@ -96,7 +92,7 @@ pub(super) async fn run(
 }
 
 /// Writes the root node, one request at a time, until `is_done` is set.
-pub(super) async fn write_until(mut client: Connection, value: &Bytes, is_done: &Cell<bool>) -> Result<RequestStats, String> {
+pub(super) async fn write_until(mut client: Connection, value: &Bytes, is_done: &Cell<bool>) -> Result<RequestStats> {
     let stats = RefCell::new(RequestStats::default());
     while !is_done.get() {
         let write = ClientWorkload { kind: Kind::Set, node: root(), count: 1, window: 1, value: value.clone(), seed: None };

@@ -4,6 +4,7 @@ use super::super::member::{Member, peer};
 use crate::args::ZooKeeperServerKind;
 use crate::delay::DelayProxies;
 use crate::layout::ClusterLayout;
+use anyhow::{Context, Result, anyhow, bail};
 use cli::processes::current_executable;
 use dev::certificates::CertificateDir;
 use rustix::process::Signal;
@@ -34,12 +35,12 @@ impl Ensemble {
         tick_time: u64,
         sync_limit: u64,
         extra_lines: &[&str],
-    ) -> Result<Ensemble, String> {
+    ) -> Result<Ensemble> {
         let dir = layout.dir;
-        let write_error = |error| format!("cannot write to {}: {error}", dir.display());
+        let context = || format!("cannot write to {}", dir.display());
         let certificates = CertificateDir::of(&dir);
         let tls_config =
-            if layout.client_tls || layout.peer_tls { certificates.zoo_cfg().map_err(write_error)? } else { String::new() };
+            if layout.client_tls || layout.peer_tls { certificates.zoo_cfg().with_context(context)? } else { String::new() };
         let is_for_peers = |line: &str| line.starts_with("ssl.quorum.") || line.starts_with("sslQuorum");
         let tls_lines = tls_config.lines().filter(|line| if is_for_peers(line) { layout.peer_tls } else { layout.client_tls });
         let shared: String = tls_lines.chain(extra_lines.iter().copied()).flat_map(|line| [line, "\n"]).collect();
@@ -67,7 +68,7 @@ impl Ensemble {
             fs::create_dir_all(&data)
                 .and_then(|()| fs::write(data.join("myid"), (i + 1).to_string()))
                 .and_then(|()| fs::write(&config, text))
-                .map_err(write_error)?;
+                .with_context(context)?;
             let mut arguments = base_arguments.clone();
             arguments.push(config.display().to_string());
             let process = Member::new(name, format!("{ip}:{port}"), program.clone(), arguments, &dir);
@@ -94,7 +95,7 @@ impl Ensemble {
         self.secure.clone().unwrap_or_else(|| (self.servers(), ZkTlsArgs::default()))
     }
 
-    pub(crate) fn spawn(&mut self, index: usize) -> Result<(), String> {
+    pub(crate) fn spawn(&mut self, index: usize) -> Result<()> {
         self.members[index].spawn()
     }
 
@@ -108,14 +109,14 @@ impl Ensemble {
     }
 
     /// Deletes the transaction log and the snapshots of a stopped server.
-    pub(crate) async fn delete_data(&self, index: usize) -> Result<(), String> {
+    pub(crate) async fn delete_data(&self, index: usize) -> Result<()> {
         let dir = self.dir.join(&self.members[index].name).join("version-2");
-        let delete = move || fs::remove_dir_all(&dir).map_err(|error| format!("cannot delete {}: {error}", dir.display()));
-        tokio::task::spawn_blocking(delete).await.map_err(|error| error.to_string())?
+        let delete = move || fs::remove_dir_all(&dir).with_context(|| format!("cannot delete {}", dir.display()));
+        tokio::task::spawn_blocking(delete).await?
     }
 
     /// Waits until all servers are serving and returns the leader's index.
-    pub(crate) async fn wait_healthy(&self) -> Result<usize, String> {
+    pub(crate) async fn wait_healthy(&self) -> Result<usize> {
         let deadline = Instant::now() + READY_TIMEOUT;
         loop {
             let mut modes = Vec::new();
@@ -128,11 +129,11 @@ impl Ensemble {
                 return Ok(leader);
             }
             if Instant::now() > deadline {
-                return Err(format!(
+                bail!(
                     "timed out after {} s waiting for all servers to become ready; see the logs in {}",
                     READY_TIMEOUT.as_secs(),
                     self.dir.display()
-                ));
+                );
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
@@ -149,14 +150,14 @@ impl Ensemble {
 }
 
 /// Returns the executable and the arguments that precede the configuration file.
-pub(crate) fn program(kind: ZooKeeperServerKind, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>), String> {
+pub(crate) fn program(kind: ZooKeeperServerKind, binary: Option<&Path>) -> Result<(PathBuf, Vec<String>)> {
     let version = match kind {
         ZooKeeperServerKind::Quorate => {
             return Ok((binary.map_or_else(current_executable, Path::to_owned), vec!["zookeeper".to_owned()]));
         }
         ZooKeeperServerKind::Java => "zookeeper-3.9.3",
     };
-    let missing = || format!("Java ZooKeeper not found ({version}); fetch it with `cargo xtask peers`");
+    let missing = || anyhow!("Java ZooKeeper not found ({version}); fetch it with `cargo xtask peers`");
     let (java, dir) = (peer("java/bin/java").ok_or_else(missing)?, peer(version).ok_or_else(missing)?);
     let jars = fs::read_to_string(dir.join("classpath")).map_err(|_| missing())?;
     let jars: Vec<String> = jars.lines().map(|jar| dir.join(jar).display().to_string()).collect();

@@ -93,7 +93,9 @@ fn with_process_state(mut entry: health::Member, member: &Member) -> health::Mem
         Some(_) => Contact::TimedOut,
         None => Contact::Failed,
     };
-    entry.facts = entry.facts.filter(|_| member.responsive());
+    if !member.responsive() {
+        entry.facts = None;
+    }
     if let (Some(facts), Some(report)) = (&mut entry.facts, &member.report) {
         (facts.leader, facts.term) = (report.leader.clone(), report.term);
         // Only ZooKeeper reports a zxid.

@@ -116,7 +116,7 @@ impl ClusterViewPublisher {
     }
 
     fn member_view(&self, cluster: &ClusterView, member: &Member) -> page::Member {
-        let report = member.report.as_ref().filter(|_| member.responsive());
+        let report = member.current_report();
         let (reason, restart) = match &member.state {
             ProcessState::Down { reason, restart } => {
                 let remaining_secs = restart.map(|at| at.saturating_duration_since(Instant::now()).as_secs() + 1);

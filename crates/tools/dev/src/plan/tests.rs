@@ -30,7 +30,7 @@ fn default_is_three_members_on_etcd_ports() {
 
 #[test]
 fn out_of_range_ports_are_rejected() {
-    let error = plan(&options("--base-port 65500 --members 2")).expect_err("port 65600 is out of range");
+    let error = plan(&options("--base-port 65500 --members 2")).expect_err("port 65600 is out of range").to_string();
     assert!(error.contains("expected 1 to 65434"), "{error}");
     assert!(plan(&options("--base-port 65434 --members 2")).is_ok());
 }
@@ -41,7 +41,7 @@ fn port_conflict_error_names_owning_process() {
     let port = listener.local_addr().expect("local address").port();
     let (_root, dir, _) = temp_dir_and_port();
     let options = options(&format!("--members 1 --base-port {} --dir {}", port.min(65_434), dir.display()));
-    let error = prepare(&options, &plan(&options).expect("valid plan")).expect_err("port is in use");
+    let error = prepare(&options, &plan(&options).expect("valid plan")).expect_err("port is in use").to_string();
     assert!(error.contains(&format!("port {port} is in use by")) && error.contains(&std::process::id().to_string()), "{error}");
     assert!(!dir.exists(), "directory should not be created");
 }
@@ -53,7 +53,8 @@ fn foreign_dir_is_rejected_and_left_intact() {
     fs::create_dir(dir.join("member/snap")).and_then(|()| fs::write(dir.join("member/snap/db"), "")).unwrap();
     for fresh in ["", "--fresh"] {
         let options = options(&format!("--members 1 --base-port {port} --dir {} {fresh}", dir.display()));
-        let error = prepare(&options, &plan(&options).expect("valid plan")).expect_err("directory belongs to Go etcd");
+        let error =
+            prepare(&options, &plan(&options).expect("valid plan")).expect_err("directory belongs to Go etcd").to_string();
         assert!(error.contains("contains Go etcd data (member)"), "{error}");
         assert!(dir.join("member/wal").exists());
     }
@@ -70,7 +71,7 @@ fn layout_change_requires_fresh() {
     prepare(&line(1)).expect("prepare new directory");
     fs::create_dir_all(dir.join("m1/log")).expect("create log dir");
     prepare(&line(1)).expect("prepare with unchanged layout");
-    let error = prepare(&line(2)).expect_err("member count differs");
+    let error = prepare(&line(2)).expect_err("member count differs").to_string();
     assert!(error.contains("contains a cluster of 1"), "{error}");
     prepare(&format!("{} --fresh", line(2))).expect("prepare with --fresh");
     assert!(!dir.join("m1").exists() && dir.join("m2.yml").exists());
@@ -115,6 +116,8 @@ fn dir_of_other_cluster_kind_is_rejected() {
     let etcd = options(&line);
     prepare(&etcd, &plan(&etcd).expect("valid plan")).expect("prepare new directory");
     let zookeeper = options(&format!("--zookeeper {line}"));
-    let error = prepare(&zookeeper, &plan(&zookeeper).expect("valid plan")).expect_err("directory belongs to an etcd cluster");
+    let error = prepare(&zookeeper, &plan(&zookeeper).expect("valid plan"))
+        .expect_err("directory belongs to an etcd cluster")
+        .to_string();
     assert!(error.contains("contains a cluster of 1"), "{error}");
 }

@@ -150,7 +150,10 @@ pub(in crate::recover) fn is_reserved(path: &str) -> bool {
 }
 
 pub(super) fn parent(path: &str) -> Option<&str> {
-    path.rfind('/').filter(|_| path != "/").map(|end| &path[..end.max(1)])
+    if path == "/" {
+        return None;
+    }
+    path.rfind('/').map(|end| &path[..end.max(1)])
 }
 
 /// From the parent upwards.

@@ -5,6 +5,7 @@ use super::{COUNTER_LAG_MAX, NodeRecovery, PlannedWrite};
 use crate::recover::PIPELINE_DEPTH;
 use crate::recover::error::{RecoverError, Result};
 use crate::recover::report::{Category, Report};
+use anyhow::anyhow;
 use std::mem;
 use znodes::{ErrorCode, WriteOp};
 use zookeeper_client::{ServerReply, TreeRequestError, is_ephemeral, sequence_counter};
@@ -45,13 +46,13 @@ impl NodeRecovery<'_> {
                     self.client.raise_counter(&path, lag.min(COUNTER_LAG_MAX)).map_err(RecoverError::Write)?
                 }
                 Err(error) if error.is(ErrorCode::NoNode) => continue,
-                Err(error) => Err(error.message()),
+                Err(error) => Err(anyhow!(error.message())),
             };
 
             match result {
                 Ok(()) => done.add(Category::RaisedCounter, path),
-                Err(reason) => {
-                    done.add_failure(&path, &format!("cannot raise the sequence counter: {reason}"));
+                Err(error) => {
+                    done.add_failure(&path, &format!("cannot raise the sequence counter: {error:#}"));
                     self.unfinished.insert(path);
                 }
             }
@@ -166,7 +167,7 @@ impl NodeRecovery<'_> {
             match acl {
                 Ok(acl) if acl.contains(&temporary_acl_marker()) => marked.push(path.clone()),
                 Err(error) if !error.is(ErrorCode::NoNode) && !error.is(ErrorCode::NoAuth) => {
-                    return Err(RecoverError::Read(format!("{path}: {}", error.message())));
+                    return Err(RecoverError::Read(anyhow!("{path}: {}", error.message())));
                 }
                 _ => {}
             }

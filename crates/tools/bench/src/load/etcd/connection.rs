@@ -4,6 +4,7 @@
 //! avoids that overhead by using `h2` directly.
 
 use super::bodies::{self, ResponseBody};
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use etcd_client::Endpoint;
 use h2::client::{Builder, SendRequest};
@@ -43,22 +44,22 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    pub(crate) async fn open(target: &Target) -> Result<Connection, String> {
+    pub(crate) async fn open(target: &Target) -> Result<Connection> {
         Connection::connect(target, None).await
     }
 
     /// `window` overrides both the connection window and the stream window.
-    pub(super) async fn connect(target: &Target, window: Option<u32>) -> Result<Connection, String> {
+    pub(super) async fn connect(target: &Target, window: Option<u32>) -> Result<Connection> {
         let Endpoint { url, tls } = &target.endpoint;
-        let with_url = |reason: String| format!("{url}: {reason}");
-        let origin: Uri = url.parse().map_err(|_| with_url("invalid URL: expected http://host:port".to_owned()))?;
-        let authority = origin.authority().ok_or_else(|| with_url("URL has no host".to_owned()))?.clone();
+        let with_url = |reason: &dyn std::fmt::Display| anyhow!("{url}: {reason}");
+        let origin: Uri = url.parse().map_err(|_| with_url(&"invalid URL: expected http://host:port"))?;
+        let authority = origin.authority().ok_or_else(|| with_url(&"URL has no host"))?.clone();
         let opened = async {
-            let (host, port) = split_host_port(authority.as_str()).map_err(|error| with_url(error.to_string()))?;
-            let stream = Resolver::system().connect(host, port).await.map_err(|error| with_url(error.to_string()))?;
-            stream.set_nodelay(true).map_err(|error| with_url(error.to_string()))?;
+            let (host, port) = split_host_port(authority.as_str()).map_err(|error| with_url(&error))?;
+            let stream = Resolver::system().connect(host, port).await.map_err(|error| with_url(&error))?;
+            stream.set_nodelay(true).map_err(|error| with_url(&error))?;
             let stream = match tls {
-                Some(tls) => tls.connect(stream, authority.host()).await.map_err(|error| with_url(error.to_string()))?,
+                Some(tls) => tls.connect(stream, authority.host()).await.map_err(|error| with_url(&error))?,
                 None => Stream::plain(stream),
             };
             let mut builder = Builder::new();
@@ -67,10 +68,10 @@ impl Connection {
                 .initial_connection_window_size(window.unwrap_or(CONNECTION_WINDOW));
             // Allow only one stream until the member advertises its limit.
             builder.initial_max_send_streams(1);
-            builder.handshake(stream).await.map_err(|error| with_url(error.to_string()))
+            builder.handshake(stream).await.map_err(|error| with_url(&error))
         };
         let opened = tokio::time::timeout(CONNECT_TIMEOUT, opened).await;
-        let (sender, driver) = opened.map_err(|_| with_url("connection timed out".to_owned()))??;
+        let (sender, driver) = opened.map_err(|_| with_url(&"connection timed out"))??;
         // The driver's result is ignored: when the connection ends, pending requests fail and their callers see the error.
         tokio::spawn(async move { drop(driver.await) });
         Ok(Connection { sender, origin, token: target.token.clone() })

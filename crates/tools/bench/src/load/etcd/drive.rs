@@ -1,6 +1,7 @@
 //! Runs many clients, each with one request in flight.
 
 use crate::load::{PROGRESS_EVERY, ProgressCallback, RequestStats};
+use anyhow::Result;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -35,11 +36,7 @@ impl<A: LoadClient> LoadClient for Scheduled<A> {
 }
 
 /// Sends `total` requests, each from the next idle client.
-pub(crate) async fn drive<A: LoadClient>(
-    clients: Vec<A>,
-    total: u64,
-    progress: ProgressCallback,
-) -> Result<RequestStats, String> {
+pub(crate) async fn drive<A: LoadClient>(clients: Vec<A>, total: u64, progress: ProgressCallback) -> Result<RequestStats> {
     let next = Rc::new(Cell::new(0));
     let stats = Rc::new(RefCell::new(RequestStats::default()));
     let mut running = Vec::new();

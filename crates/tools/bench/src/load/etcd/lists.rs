@@ -1,6 +1,7 @@
 //! Clients that repeatedly list a range on a dedicated thread and discard the responses without decoding them.
 
 use super::{Connection, Target};
+use anyhow::{Result, anyhow};
 use bytes::Bytes;
 use etcd_wire::grpc::outgoing;
 use etcd_wire::pb::etcdserverpb::RangeRequest;
@@ -19,7 +20,7 @@ const WINDOW: u32 = 16 << 20;
 /// A handle to the running list clients.
 pub(crate) struct BackgroundListLoad {
     stop: Arc<AtomicBool>,
-    thread: JoinHandle<Result<u64, String>>,
+    thread: JoinHandle<Result<u64>>,
 }
 
 impl BackgroundListLoad {
@@ -28,8 +29,7 @@ impl BackgroundListLoad {
         let (stop, message) = (Arc::<AtomicBool>::default(), Bytes::from(outgoing(range).framed()));
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
-            let runtime =
-                tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             let clients = members.iter().map(|member| list(member, &message, &stopped));
             runtime.block_on(futures_util::future::join_all(clients)).into_iter().sum()
         });
@@ -37,16 +37,16 @@ impl BackgroundListLoad {
     }
 
     /// Stops the clients immediately and returns the number of bytes received.
-    pub(crate) fn stop(self) -> Result<u64, String> {
+    pub(crate) fn stop(self) -> Result<u64> {
         self.stop.store(true, Ordering::Relaxed);
         self.thread.join().expect("client thread panicked")
     }
 }
 
-async fn list(member: &Target, message: &Bytes, stopped: &AtomicBool) -> Result<u64, String> {
+async fn list(member: &Target, message: &Bytes, stopped: &AtomicBool) -> Result<u64> {
     let mut connection = Connection::connect(member, Some(WINDOW)).await?;
     let url = &member.endpoint.url;
-    let failed = |error: &dyn std::fmt::Display| format!("list request to {url} failed: {error}");
+    let failed = |error: &dyn std::fmt::Display| anyhow!("list request to {url} failed: {error}");
     let mut bytes = 0;
     loop {
         let request = Request::post(format!("{url}/etcdserverpb.KV/Range")).header("content-type", "application/grpc");

@@ -3,6 +3,7 @@
 use super::keys::{self, key};
 use super::{Connection, LoadClient, drive};
 use crate::load::{ProgressCallback, RequestStats, randomize};
+use anyhow::Result;
 use bytes::Bytes;
 use etcd_wire::pb::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_wire::pb::etcdserverpb::kv_client::KvClient;
@@ -39,7 +40,7 @@ pub(crate) struct RequestWorkload {
 
 impl RequestWorkload {
     /// Runs the workload, distributing the clients over `connections`.
-    pub(crate) async fn run(&self, connections: &[Connection], progress: ProgressCallback) -> Result<RequestStats, String> {
+    pub(crate) async fn run(&self, connections: &[Connection], progress: ProgressCallback) -> Result<RequestStats> {
         let clients = (0..self.clients as usize).map(|index| RequestClient {
             kind: self.kind,
             client: keys::client(&connections[index % connections.len()]),
