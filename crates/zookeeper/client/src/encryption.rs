@@ -64,8 +64,7 @@ impl ZkTlsArgs {
         };
         let insecure_skip_verify = self.insecure_skip_tls_verify;
         let settings = Settings { identity, ca_file: self.cacert.clone(), insecure_skip_verify, ..Settings::default() };
-        // The message of a TLS error already includes its source.
-        Ok(Transport::Tls(Connector::new(settings, None).map_err(anyhow::Error::msg)?, HostCheck::DialedHost))
+        Ok(Transport::Tls(Connector::new(settings, None)?, HostCheck::DialedHost))
     }
 
     pub(super) fn has_settings(&self) -> bool {

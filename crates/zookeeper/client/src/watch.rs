@@ -26,7 +26,7 @@ pub(super) async fn watch(connection_args: &ConnectionArgs, path: &str, recursiv
     loop {
         match connection.event().await {
             Ok(event) => print_event(connection_args, path, &mut root_exists, event.event, &event.path)?,
-            Err(error @ ClientError::Rejected(_)) => return Err(to_failure(error)),
+            Err(error @ ClientError::Rejected(_)) => return Err(failure_at(path)(error)),
             Err(ClientError::Connection(reason)) => {
                 eprintln!("{reason}; reconnecting");
                 connection = resume_watch(connection_args, path, recursive, &mut root_exists, connection.last_zxid()).await?;

@@ -173,8 +173,7 @@ fn connector(args: &TlsArgs, server_name: Option<String>, application_protocols:
         server_name,
         ..Settings::default()
     };
-    // The message of a TLS error already includes its source.
-    Connector::new(settings, None).map_err(anyhow::Error::msg)
+    Ok(Connector::new(settings, None)?)
 }
 
 fn path(file: &Option<String>) -> Option<PathBuf> {
