@@ -10,7 +10,7 @@
 use crate::connection::ConnectionStage;
 use crate::frames::FrameStart;
 use crate::overtake::QueueSummary;
-use crate::request::{is_for_replica, opcode_of};
+use crate::request::{FrameOutcome, is_for_replica, opcode_of};
 use crate::{ConnectionId, Connections, ServerView};
 use bytes::{Buf, BytesMut};
 use zookeeper_wire::opcode;
@@ -25,7 +25,10 @@ impl Connections {
     }
 
     fn submit_last_writes(&mut self, view: &ServerView<'_>, id: ConnectionId) {
-        let Some(connection) = self.table.get_mut(id).filter(|_| view.serving) else { return };
+        if !view.serving {
+            return;
+        }
+        let Some(connection) = self.table.get_mut(id) else { return };
         // The queued reads are dropped too, so their replies need no memory.
         connection.summary = QueueSummary::default();
         self.tracer.frame_arrived_at = view.now;
@@ -36,7 +39,7 @@ impl Connections {
                 Some(opcode::AUTH | opcode::SASL) => true,
                 Some(op) => op != opcode::SYNC && is_for_replica(&frame),
             };
-            if has_effect && !self.request(view, id, &frame, None) {
+            if has_effect && self.request(view, id, &frame, None) == FrameOutcome::Blocked {
                 return;
             }
         }

@@ -23,6 +23,16 @@ const NO_ZXID: i64 = -1;
 /// Maximum number of one connection's requests that are processed before the other connections get a turn.
 const FRAMES_PER_STEP_MAX: usize = 128;
 
+/// What becomes of a request's frame in the input buffer.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[must_use]
+pub(crate) enum FrameOutcome {
+    /// The request was served, queued or rejected, or its connection is closed.
+    Consumed,
+    /// The request has not run. The frame stays in the buffer until the connection is resumed.
+    Blocked,
+}
+
 impl Connections {
     /// Adds decoded writes from a connection's [relay](crate::ConnectionRelay::take_decoded). Call this before passing their
     /// bytes to [`Connections::receive`].
@@ -48,7 +58,9 @@ impl Connections {
 
         if connection.input.is_empty() {
             let consumed = self.consume_frames(view, id, bytes);
-            if let Some(connection) = self.table.get_mut(id).filter(|_| consumed < bytes.len()) {
+            if consumed < bytes.len()
+                && let Some(connection) = self.table.get_mut(id)
+            {
                 connection.input.extend_from_slice(&bytes[consumed..]);
                 self.account_memory(id);
             }
@@ -74,7 +86,9 @@ impl Connections {
         let mut input = core::mem::take(&mut connection.input);
         connection.is_blocked = false;
         let consumed = self.consume_frames(view, id, &input);
-        if let Some(connection) = self.table.get_mut(id).filter(|_| consumed < input.len()) {
+        if consumed < input.len()
+            && let Some(connection) = self.table.get_mut(id)
+        {
             bytes::Buf::advance(&mut input, consumed);
             // A few waiting requests must not keep the allocation of a large one, which is no longer counted.
             let is_remnant = consumed > SMALL_BUFFER_BYTES.max(input.len());
@@ -137,7 +151,7 @@ impl Connections {
             let response_bytes = self.counters.mntr.response_bytes;
             if is_handshake {
                 self.on_connect_request(view, id, frame);
-            } else if self.admit_reply(view.tree, id, frame) && self.request(view, id, frame, decoded) {
+            } else if self.admit_reply(view.tree, id, frame) && self.request(view, id, frame, decoded) == FrameOutcome::Consumed {
                 let reply_bytes = (self.counters.mntr.response_bytes - response_bytes) as usize;
                 self.observe_load(view.now, id, TrafficKind::Request(frame), frame_len + reply_bytes);
             } else {
@@ -167,111 +181,71 @@ impl Connections {
         self.close(id);
     }
 
-    /// Handles a request, which may already be `decoded`. Returns `false` if it must stay in the input buffer.
+    /// Handles a request, which may already be `decoded`.
     pub(crate) fn request(
         &mut self,
         view: &ServerView<'_>,
         id: ConnectionId,
         frame: &[u8],
         decoded: Option<RequestWithHeader>,
-    ) -> bool {
-        let Some(connection) = self.table.get(id) else { return true };
+    ) -> FrameOutcome {
+        let Some(connection) = self.table.get(id) else { return FrameOutcome::Consumed };
         if let Some(reply) = self.settings.logins.reject_unauthenticated(&connection.ids, frame) {
             self.log_event(id, ConnectionEventKind::AuthenticationRequired);
             self.reply_in_order(view, id, reply);
-            return true;
+            return FrameOutcome::Consumed;
         }
 
         match connection.admit_in_order(view, frame) {
             Admission::Run => {}
-            Admission::Wait => return false,
+            Admission::Wait => return FrameOutcome::Blocked,
             Admission::Fenced => {
                 self.close_fenced(id);
-                return true;
+                return FrameOutcome::Consumed;
             }
         }
 
         // Common reads are served without copying the request.
         if connection.queue.is_empty() && self.try_fast_read(view, id, frame) {
-            return true;
+            return FrameOutcome::Consumed;
         }
 
         // Check before decoding, which copies the frame on every attempt.
         if is_for_replica(frame) && (self.hold.awaits_next_leader() || !self.submissions.window.admit(&mut self.table, id)) {
-            return false;
+            return FrameOutcome::Blocked;
         }
-        let call = match decoded.map_or_else(|| decode_request(frame, self.settings.frame_bytes_max), Ok) {
-            Ok(call) => call,
+        match decoded.map_or_else(|| decode_request(frame, self.settings.frame_bytes_max), Ok) {
+            Ok(call) => self.route_request(view, id, call, frame.len()),
             Err(error) => {
                 self.log_event(id, ConnectionEventKind::Malformed(error));
                 self.close(id);
-                return true;
+                FrameOutcome::Consumed
             }
-        };
+        }
+    }
 
+    /// Passes an admitted request to the handler for its kind. Only a write can still be blocked.
+    fn route_request(
+        &mut self,
+        view: &ServerView<'_>,
+        id: ConnectionId,
+        call: RequestWithHeader,
+        frame_bytes: usize,
+    ) -> FrameOutcome {
         let RequestWithHeader { xid, op, request } = call;
         let request = match request {
             RequestBody::Reconfig(reconfig) if self.settings.reconfig_enabled => RequestBody::Write(WriteOp::Reconfig(reconfig)),
             request => request,
         };
-        let Some(connection) = self.table.get(id) else { return true };
-        let session = connection.session;
-        if connection.is_read_only && !is_read(&request) {
+        if self.table.get(id).is_some_and(|connection| connection.is_read_only) && !is_read(&request) {
             self.reject_read_only_write(view, id, xid, &request);
-            return true;
+            return FrameOutcome::Consumed;
         }
 
-        if let RequestBody::Write(WriteOp::SetData { path, data, .. }) = &request
-            && let Some(result) =
-                self.virtual_nodes.as_ref().and_then(|nodes| nodes.write(path, data.as_ref().unwrap_or(&Bytes::new())))
-        {
-            let response = result.map(|()| OpResponse::Stat(Stat::default()));
-            self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)));
-            return true;
-        }
-
-        if let RequestBody::Write(write) = &request {
-            if connection.overtaken_bytes()
-                > self.submissions.overtaking.capacity(self.table.buffered_bytes(), self.memory.optional_bytes_max())
-            {
-                return false;
-            }
-            match self.sessions.route_write(session, write, self.settings.tree.upgrade_local_sessions) {
-                LocalWriteAction::Forward => {}
-                LocalWriteAction::Closed => {
-                    self.reply_in_order(view, id, EncodedReply::new(true, |out| encode_header(xid, view.zxid, 0, out)));
-                    return true;
-                }
-                LocalWriteAction::Reject(response) => {
-                    self.audit_rejected(id, write);
-                    self.reply_in_order(
-                        view,
-                        id,
-                        EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)),
-                    );
-                    return true;
-                }
-                LocalWriteAction::Upgrade => {
-                    self.sessions.local.remove(session);
-                    self.create_global_session(view, id);
-                }
-            }
-        }
-
-        let Some(connection) = self.table.get_mut(id) else { return true };
+        let to = ReplyTarget { id, xid, op, received_at: view.now };
         match request {
-            RequestBody::Write(write) => {
-                connection.ignores_input |= matches!(write, WriteOp::CloseSession);
-                let ids = connection.ids.clone();
-                self.submit_write(ReplyTarget { id, xid, op, received_at: view.now }, write, ids, frame.len());
-            }
-            RequestBody::Read { op: read @ QueryOp::Sync { .. }, .. } => {
-                let query = Query { session, ids: connection.ids.clone(), op: read };
-                let (token, bytes) = (self.submissions.token(), frame.len() + connection.id_bytes());
-                let trace = self.tracer.begin_sync(&self.table, id, &query.op, view.now);
-                self.table.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at: view.now, outcome: None });
-                self.submissions.submit_sync(&mut self.table, token, id, query, bytes, trace);
-            }
+            RequestBody::Write(write) => return self.on_write_request(view, to, write, frame_bytes),
+            RequestBody::Read { op: sync @ QueryOp::Sync { .. }, .. } => self.on_sync_request(to, sync, frame_bytes),
             RequestBody::Auth { scheme, auth } => {
                 match self
                     .authenticator(id)
@@ -287,34 +261,98 @@ impl Connections {
                     None => self.tokens.push((id, token)),
                 }
             }
-            // Java: PrepRequestProcessor, without reconfigEnabled.
-            RequestBody::Reconfig(reconfig) => {
-                let write = WriteOp::Reconfig(reconfig);
-                self.audit_rejected(id, &write);
-                let error = ErrorCode::ReconfigDisabled.number();
-                self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_header(xid, view.zxid, error, out)));
-                if let Some(mut trace) = self.tracer.begin_write(&self.table, id, op, &write, view.now) {
-                    trace.code = Some(error);
-                    self.trace_reply(Some(trace));
-                }
-            }
+            RequestBody::Reconfig(reconfig) => self.reject_disabled_reconfig(view, to, &WriteOp::Reconfig(reconfig)),
             RequestBody::Rejected(error @ ErrorCode::Unimplemented) => {
                 // Java: `UnimplementedRequestProcessor`, which disconnects the client.
                 self.log_event(id, ConnectionEventKind::Unimplemented { op });
                 self.reply_in_order(view, id, EncodedReply::new(true, |out| encode_header(xid, NO_ZXID, error.number(), out)));
             }
-            request => {
-                let call = RequestWithHeader { xid, op, request };
-                let received_at = self.tracer.frame_arrived_at;
-                if connection.queue.is_empty() {
-                    self.serve_locally(view, id, call, received_at);
-                } else {
-                    connection.on_read(view.tree, &call.request);
-                    self.table.enqueue(id, WaitingRequest::Local { request: Box::new(call), bytes: frame.len(), received_at });
-                }
+            request => self.on_local_request(view, id, RequestWithHeader { xid, op, request }, frame_bytes),
+        }
+        FrameOutcome::Consumed
+    }
+
+    /// Submits a write, unless a virtual node or a local session handles it on this server.
+    fn on_write_request(&mut self, view: &ServerView<'_>, to: ReplyTarget, write: WriteOp, frame_bytes: usize) -> FrameOutcome {
+        let ReplyTarget { id, xid, op, .. } = to;
+        let Some(connection) = self.table.get(id) else { return FrameOutcome::Consumed };
+        let session = connection.session;
+
+        if let WriteOp::SetData { path, data, .. } = &write
+            && let Some(result) =
+                self.virtual_nodes.as_ref().and_then(|nodes| nodes.write(path, data.as_ref().unwrap_or(&Bytes::new())))
+        {
+            let response = result.map(|()| OpResponse::Stat(Stat::default()));
+            self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)));
+            return FrameOutcome::Consumed;
+        }
+
+        // The replies to the reads that this write overtakes must fit in memory.
+        let capacity = self.submissions.overtaking.capacity(self.table.buffered_bytes(), self.memory.optional_bytes_max());
+        if connection.overtaken_bytes() > capacity {
+            return FrameOutcome::Blocked;
+        }
+
+        match self.sessions.route_write(session, &write, self.settings.tree.upgrade_local_sessions) {
+            LocalWriteAction::Forward => {}
+            LocalWriteAction::Closed => {
+                self.reply_in_order(view, id, EncodedReply::new(true, |out| encode_header(xid, view.zxid, 0, out)));
+                return FrameOutcome::Consumed;
+            }
+            LocalWriteAction::Reject(response) => {
+                self.audit_rejected(id, &write);
+                self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_reply(xid, view.zxid, op, &response, out)));
+                return FrameOutcome::Consumed;
+            }
+            LocalWriteAction::Upgrade => {
+                self.sessions.local.remove(session);
+                self.create_global_session(view, id);
             }
         }
-        true
+
+        if let Some(connection) = self.table.get_mut(id) {
+            connection.ignores_input |= matches!(write, WriteOp::CloseSession);
+            let ids = connection.ids.clone();
+            self.submit_write(to, write, ids, frame_bytes);
+        }
+        FrameOutcome::Consumed
+    }
+
+    /// Submits a sync to the replica, and queues its reply behind the connection's pending requests.
+    fn on_sync_request(&mut self, to: ReplyTarget, sync: QueryOp, frame_bytes: usize) {
+        let ReplyTarget { id, xid, op, received_at } = to;
+        let Some(connection) = self.table.get(id) else { return };
+        let query = Query { session: connection.session, ids: connection.ids.clone(), op: sync };
+        let token = self.submissions.token();
+        let bytes = frame_bytes + connection.id_bytes();
+
+        let trace = self.tracer.begin_sync(&self.table, id, &query.op, received_at);
+        self.table.enqueue(id, WaitingRequest::Submitted { token, xid, op, received_at, outcome: None });
+        self.submissions.submit_sync(&mut self.table, token, id, query, bytes, trace);
+    }
+
+    /// Serves a request that does not need the replica, or queues it behind the connection's pending requests.
+    fn on_local_request(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader, frame_bytes: usize) {
+        let Some(connection) = self.table.get_mut(id) else { return };
+        let received_at = self.tracer.frame_arrived_at;
+        if connection.queue.is_empty() {
+            self.serve_locally(view, id, call, received_at);
+        } else {
+            connection.on_read(view.tree, &call.request);
+            self.table.enqueue(id, WaitingRequest::Local { request: Box::new(call), bytes: frame_bytes, received_at });
+        }
+    }
+
+    /// Java: `PrepRequestProcessor`, without `reconfigEnabled`.
+    fn reject_disabled_reconfig(&mut self, view: &ServerView<'_>, to: ReplyTarget, write: &WriteOp) {
+        let ReplyTarget { id, xid, op, received_at } = to;
+        self.audit_rejected(id, write);
+        let error = ErrorCode::ReconfigDisabled.number();
+        self.reply_in_order(view, id, EncodedReply::new(false, |out| encode_header(xid, view.zxid, error, out)));
+        if let Some(mut trace) = self.tracer.begin_write(&self.table, id, op, write, received_at) {
+            trace.code = Some(error);
+            self.trace_reply(Some(trace));
+        }
     }
 
     /// Fast path for pings and simple reads. Returns whether the frame was handled. The connection's queue must be empty.
