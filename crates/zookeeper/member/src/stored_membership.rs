@@ -3,10 +3,12 @@
 //! Containers and configuration tools regenerate zoo.cfg from a template and keep only the data directory. With the template's outdated
 //! membership, servers could elect a leader that lacks committed transactions. So the later version takes precedence.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use consensus::Position;
+use consensus::{NodeId, Position};
+use core::fmt;
 use zookeeper_wire::config::{Ensemble, Server};
 
 /// The memberships to start with.
@@ -51,13 +53,40 @@ impl StoredMemberships {
     }
 }
 
-/// `pending` is from the configuration files. An error explains why the server must not start.
+/// A conflict between zoo.cfg and the membership in the data directory, with which the server must not start.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum MembershipConflict {
+    /// The servers that zoo.cfg adds could elect a second leader.
+    AddsQuorum { stored: Box<Ensemble> },
+    /// zoo.cfg moves the ensemble, but omits a stored server.
+    MissingAddress { id: NodeId, stored: Box<Ensemble> },
+}
+
+impl fmt::Display for MembershipConflict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            MembershipConflict::AddsQuorum { stored } => write!(
+                f,
+                "zoo.cfg adds servers that form a quorum without the membership in the data directory, so there could be two \
+                 leaders. Restore the server lines, and add the servers one at a time with reconfig. {}",
+                describe(stored)
+            ),
+            MembershipConflict::MissingAddress { id, stored } => {
+                write!(f, "zoo.cfg changes every address, but has none for server {id}: add its line. {}", describe(stored))
+            }
+        }
+    }
+}
+
+impl core::error::Error for MembershipConflict {}
+
+/// Chooses the memberships to start with. `pending` is from the configuration files.
 pub fn choose(
     configured: &Ensemble,
     pending: Vec<Ensemble>,
     stored: &StoredMemberships,
     warnings: &mut Vec<String>,
-) -> Result<StartingMemberships, String> {
+) -> Result<StartingMemberships, MembershipConflict> {
     let mut active =
         match stored.all.first().filter(|later| later.version > configured.version && !stored.is_outgrown_by(configured)) {
             Some(later) => reconcile(configured, later.clone(), warnings)?,
@@ -78,7 +107,7 @@ pub fn choose(
     Ok(StartingMemberships { active, pending })
 }
 
-fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<String>) -> Result<Ensemble, String> {
+fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<String>) -> Result<Ensemble, MembershipConflict> {
     let mut expected = Ensemble { version: stored.version, ..configured.clone() };
 
     // Before the first reconfig, zoo.cfg cannot be outdated: an operator has changed it.
@@ -87,11 +116,7 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
             return Ok(expected);
         }
         if adds_quorum(configured, &stored) {
-            return Err(format!(
-                "zoo.cfg adds servers that form a quorum without the membership in the data directory, so there could be two \
-                 leaders. Restore the server lines, and add the servers one at a time with reconfig. {}",
-                describe(&stored)
-            ));
+            return Err(MembershipConflict::AddsQuorum { stored: Box::new(stored) });
         }
     }
 
@@ -115,9 +140,9 @@ fn adds_quorum(configured: &Ensemble, stored: &Ensemble) -> bool {
 }
 
 /// Gives each server its configured addresses. At an old one, a copy of the data would find the ensemble that it was copied from.
-fn relocate(stored: &mut Ensemble, configured: &Ensemble) -> Result<(), String> {
-    if let Some(id) = stored.servers.keys().find(|id| !configured.servers.contains_key(id)) {
-        return Err(format!("zoo.cfg changes every address, but has none for server {id}: add its line. {}", describe(stored)));
+fn relocate(stored: &mut Ensemble, configured: &Ensemble) -> Result<(), MembershipConflict> {
+    if let Some(&id) = stored.servers.keys().find(|id| !configured.servers.contains_key(id)) {
+        return Err(MembershipConflict::MissingAddress { id, stored: Box::new(stored.clone()) });
     }
     for (id, server) in &mut stored.servers {
         *server = Server { observer: server.observer, ..configured.servers[id].clone() };
@@ -156,7 +181,7 @@ mod tests {
     }
 
     /// The active and the pending memberships, and the number of warnings.
-    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Vec<Ensemble>, usize), String> {
+    fn start(configured: &str, stored: &str) -> Result<(Ensemble, Vec<Ensemble>, usize), MembershipConflict> {
         let mut warnings = Vec::new();
         let all = stored.split("\n\n").map(parse).collect();
         let stored = StoredMemberships { all, has_pending_marks: stored.contains("#pending") };
@@ -172,7 +197,7 @@ mod tests {
             assert_eq!(grow(stored, template), Ok((parse(&lines(template)), vec![], 0)));
         }
         for (stored, template) in [("123", "1234567"), ("12", "134")] {
-            assert!(grow(stored, template).unwrap_err().contains("two leaders"), "{stored} to {template}");
+            assert!(grow(stored, template).unwrap_err().to_string().contains("two leaders"), "{stored} to {template}");
         }
 
         let reconfigured = format!("{}version=100000003", lines("1"));
@@ -183,7 +208,7 @@ mod tests {
     #[test]
     fn backup_with_foreign_pending_membership_is_rejected() {
         let stored = "server.1=x:1:2 server.2=y:1:2 version=100000000\n\nserver.1=x:1:2 server.3=z:1:2 version=100000005";
-        assert!(start(TEMPLATE, stored).unwrap_err().contains("none for server 3"));
+        assert!(start(TEMPLATE, stored).unwrap_err().to_string().contains("none for server 3"));
     }
 
     #[test]
@@ -254,7 +279,7 @@ mod tests {
     #[test]
     fn a_backup_of_an_unrelated_ensemble_needs_an_explicit_version() {
         let stored = "server.1=x:1:2 server.3=y:1:2 version=100000003";
-        assert!(start(TEMPLATE, stored).unwrap_err().contains("add version=200000000"));
+        assert!(start(TEMPLATE, stored).unwrap_err().to_string().contains("add version=200000000"));
         let explicit = format!("{TEMPLATE} version=200000000");
         assert_eq!(start(&explicit, stored), Ok((parse(&explicit), vec![], 0)));
     }
