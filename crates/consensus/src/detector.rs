@@ -280,7 +280,10 @@ impl Monitor {
 
     /// Allows for a redial delay and for the TCP, TLS and protocol handshakes.
     fn reconnect_deadline(&self) -> Instant {
-        let Some(since) = self.disconnected_at.filter(|_| self.round_trips.is_measured()) else { return Instant::NEVER };
+        if !self.round_trips.is_measured() {
+            return Instant::NEVER;
+        }
+        let Some(since) = self.disconnected_at else { return Instant::NEVER };
         let allowance = self.leader.interval * 2 + self.probe_timeout() * 3;
         since.max(self.leader.last_contact) + allowance * self.probes_required.0 / PROBES_MIN
     }

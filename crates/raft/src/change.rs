@@ -70,8 +70,11 @@ impl ChangeGate {
 /// leader resends the rest.
 pub(crate) fn acceptable_entry_count(log: &Log, entries: &[Entry], known: usize) -> usize {
     let truncates = entries.get(known).is_some_and(|first| first.position.index <= log.last().index);
+    if !truncates {
+        return entries.len();
+    }
     let second = entries.iter().enumerate().skip(known).filter(|(_, entry)| is_change(entry)).nth(1);
-    second.filter(|_| truncates).map_or(entries.len(), |(at, _)| at)
+    second.map_or(entries.len(), |(at, _)| at)
 }
 
 /// Whether a committed change may still be unapplied, which prevents campaigning (rule 3).

@@ -52,10 +52,12 @@ impl Raft {
         }
 
         let mut positions = iter::once(previous).chain(entries.iter().map(|entry| entry.position));
-        let conflict = positions.find(|&position| conflicts(&self.log, position));
+        let Some(entry) = positions.find(|&position| conflicts(&self.log, position)) else { return true };
 
         // An invalid append is no evidence, and is reported as usual.
-        let Some(entry) = conflict.filter(|_| validate_entries(previous, entries, self.term()).is_ok()) else { return true };
+        if validate_entries(previous, entries, self.term()).is_err() {
+            return true;
+        }
 
         if entry.index.min(self.log.committed()) <= commit {
             self.diverge(leader, entry);

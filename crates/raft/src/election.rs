@@ -406,7 +406,7 @@ impl Raft {
 
         if request.term > self.term() {
             self.release_lease_of(request.candidate);
-            if let Some(because) = self.lease.rejection(&self.ctx, &self.role).filter(|_| !bypasses_lease) {
+            if !bypasses_lease && let Some(because) = self.lease.rejection(&self.ctx, &self.role) {
                 return request.defer_or_ignore(&mut self.ctx, &mut self.role, because);
             }
             if request.kind == VoteKind::Real {

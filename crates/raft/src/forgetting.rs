@@ -239,8 +239,10 @@ impl Raft {
 
     /// The last committed entry that this member has synced.
     fn synced_commit(&self) -> Position {
-        let position = self.log.position(self.log.committed().min(self.ctx.disk.synced()));
-        position.filter(|_| !self.snapshots.is_installing()).unwrap_or(Position::ZERO)
+        if self.snapshots.is_installing() {
+            return Position::ZERO;
+        }
+        self.log.position(self.log.committed().min(self.ctx.disk.synced())).unwrap_or(Position::ZERO)
     }
 
     /// A leader knows more of a follower than that follower's last report shows.
@@ -258,7 +260,8 @@ impl Raft {
 // Receiving reports.
 impl Raft {
     pub(crate) fn on_report(&mut self, from: NodeId, context: &[u8]) {
-        let Some(report) = Report::decode(context).filter(|_| self.reports.is_enabled) else {
+        let report = if self.reports.is_enabled { Report::decode(context) } else { None };
+        let Some(report) = report else {
             return self.ctx.explain(Decision::ProtocolViolation { from, what: "missing term" });
         };
 

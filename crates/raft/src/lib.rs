@@ -312,7 +312,10 @@ impl Consensus for Raft {
 
     fn monitored_leader(&self) -> Option<MonitoredLeader> {
         let Role::Follower(following) = &self.role else { return None };
-        let id = following.leader.filter(|_| self.config().uses_early_election())?;
+        if !self.config().uses_early_election() {
+            return None;
+        }
+        let id = following.leader?;
         let interval = self.config().heartbeat_interval.max(self.config().election_timeout / 10);
         Some(MonitoredLeader { id, last_contact: following.last_contact, interval })
     }

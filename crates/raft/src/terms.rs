@@ -97,7 +97,8 @@ impl Raft {
         }
 
         // An entry of the leader's term implies all of that leader's earlier entries (Log Matching, §5.3).
-        if let Some(report) = leader.filter(|_| is_current).and_then(|leader| self.reports.latest(leader))
+        if is_current
+            && let Some(report) = leader.and_then(|leader| self.reports.latest(leader))
             && report.terms != self.peer_memory().terms
         {
             for term in report.terms.0.clone().into_iter().filter(|term| term.start.epoch <= committed.epoch) {

@@ -177,7 +177,7 @@ impl Follower<'_> {
         match self.following.snapshot {
             Some(snapshot) => {
                 // At NEWLEADER, the buffered committed entries are merged into the snapshot.
-                let merged = self.log.installing().filter(|_| self.following.stage == Stage::Installing);
+                let merged = if self.following.stage == Stage::Installing { self.log.installing() } else { None };
                 self.following.pending.back().map_or(merged.unwrap_or(snapshot), |entry| entry.position)
             }
             None => self.log.last(),

@@ -190,7 +190,9 @@ impl PersistTracker {
     /// Confirms all writes up to `ticket`. Returns the released packets, in order.
     pub(crate) fn on_persisted(&mut self, now: Instant, ticket: Ticket) -> Vec<(NodeId, Packet)> {
         assert!(ticket < self.next, "{ticket:?} was never issued");
-        if let Some(since) = self.stalled_since().filter(|_| ticket > self.confirmed) {
+        if ticket > self.confirmed
+            && let Some(since) = self.stalled_since()
+        {
             self.sync_durations = [self.sync_durations[1], now.since(since)];
         }
 

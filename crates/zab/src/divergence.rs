@@ -62,20 +62,29 @@ impl Zab {
 impl Follower<'_> {
     /// Fails if the leader's epochs contradict a transaction of this server.
     pub(crate) fn check_epochs(&mut self) -> Result<(), LeaveReason> {
-        self.log.contradicted.map_or(Ok(()), |committed| self.diverge(committed))
+        match self.log.contradicted {
+            Some(committed) => self.diverge(committed),
+            None => Ok(()),
+        }
     }
 
     /// Fails if TRUNC would remove a committed transaction.
     pub(crate) fn check_truncation(&mut self, to: Position) -> Result<(), LeaveReason> {
         self.check_epochs()?;
-        self.log.last_served().filter(|&committed| to < committed).map_or(Ok(()), |committed| self.on_omitted(committed))
+        match self.log.last_served() {
+            Some(committed) if to < committed => self.on_omitted(committed),
+            _ => Ok(()),
+        }
     }
 
     /// Fails if the snapshot at `position` and the transactions after it omit a committed one.
     pub(crate) fn check_snapshot(&mut self, position: Position) -> Result<(), LeaveReason> {
         self.check_epochs()?;
         let is_sent = |committed| committed <= position || self.following.pending.iter().any(|it| it.position == committed);
-        self.log.last_served().filter(|&committed| !is_sent(committed)).map_or(Ok(()), |committed| self.on_omitted(committed))
+        match self.log.last_served() {
+            Some(committed) if !is_sent(committed) => self.on_omitted(committed),
+            _ => Ok(()),
+        }
     }
 
     fn on_omitted(&mut self, committed: Position) -> Result<(), LeaveReason> {

@@ -298,7 +298,10 @@ impl Election<'_> {
 
     /// Handles a voter's notification. Before the round starts there is nothing to do, because the vote is broadcast then.
     pub(crate) fn on_peer_vote(&mut self, from: NodeId, notification: Notification) {
-        let Some(election) = self.looking.election.as_mut().filter(|_| !self.log.has_diverged) else { return };
+        if self.log.has_diverged {
+            return;
+        }
+        let Some(election) = self.looking.election.as_mut() else { return };
 
         // Java keeps counting a peer that has left its leader, and so joins a leader that has no quorum any more.
         if notification.state == State::Looking {

@@ -111,7 +111,10 @@ impl Zab {
 
     /// The latest history that a voter without records has shown to a server without transactions.
     pub(crate) fn latest_shown_history(&self) -> Option<(u64, Position)> {
-        self.shown_histories().filter(|_| self.log.last() == Position::ZERO).map(|(_, shown)| shown.summary()).max()
+        if self.log.last() != Position::ZERO {
+            return None;
+        }
+        self.shown_histories().map(|(_, shown)| shown.summary()).max()
     }
 
     fn shown_histories(&self) -> impl Iterator<Item = (NodeId, ShownHistory)> {

@@ -100,7 +100,10 @@ impl fmt::Display for EpochHistory {
         for (index, Epoch { number, initial, process }) in self.epochs.iter().enumerate() {
             write!(f, "{}{number:x}.{:x}.{process:x}", if index == 0 { "" } else { "," }, initial.zxid())?;
         }
-        self.diverged_in.map_or(Ok(()), |epoch| write!(f, "!{epoch:x}"))
+        if let Some(epoch) = self.diverged_in {
+            write!(f, "!{epoch:x}")?;
+        }
+        Ok(())
     }
 }
 

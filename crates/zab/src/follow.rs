@@ -311,7 +311,7 @@ impl Follower<'_> {
         self.following.stage = Stage::Sync;
         // The leader sends a snapshot to a learner without history. But a new epoch may need this server's history for its quorum.
         self.following.wants_snapshot &= epoch == accepted;
-        let last = last.filter(|_| !self.following.wants_snapshot);
+        let last = if self.following.wants_snapshot { None } else { last };
         let leader = self.following.leader;
 
         // Refresh the leader's view of our server lists, which may stem from a delayed notification or from a clone of this

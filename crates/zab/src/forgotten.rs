@@ -142,7 +142,7 @@ impl Zab {
 
     /// The voters whose response a server that [has forgotten](Zab::has_forgotten) awaits, including those of a previous membership.
     pub fn awaited_voters(&self) -> impl Iterator<Item = NodeId> {
-        let detector = self.loss_detector.as_ref().filter(|_| self.has_forgotten());
+        let detector = if self.has_forgotten() { self.loss_detector.as_ref() } else { None };
         detector.into_iter().flat_map(|detector| self.voters_with_data().filter(|id| !detector.responses.contains_key(id)))
     }
 
@@ -204,7 +204,10 @@ impl Zab {
         let me = self.id();
         let Some(detector) = &mut self.loss_detector else { return };
         let record = detector.records.get(me);
-        self.log.served = record.filter(|_| !detector.is_loss_accepted).map_or(Position::ZERO, |record| record.position);
+        self.log.served = match record {
+            Some(record) if !detector.is_loss_accepted => record.position,
+            _ => Position::ZERO,
+        };
         if !matches!(self.role, RoleState::Looking(_)) || self.log.installing().is_some() {
             return;
         }
@@ -216,7 +219,7 @@ impl Zab {
 
         // A restore or a rollback gives a directory another id, so the id counts only if the directory is empty.
         let (current, last) = self.log.known_history();
-        let dir_id = Some(detector.dir_id).filter(|_| self.log.is_fresh());
+        let dir_id = self.log.is_fresh().then_some(detector.dir_id);
         let has_less = detector.records.has_forgotten(me, dir_id, last.max(Position::new(current, 0)));
         let is_new_loss = has_less && detector.evidence != record && self.ensemble.is_voter();
         if is_new_loss {
@@ -278,7 +281,10 @@ impl Zab {
         let (me, notification) = (self.id(), self.notification());
         let Some(detector) = &mut self.loss_detector else { return };
         detector.has_news = false;
-        let Some(notification) = notification.filter(|_| self.role.is_serving(self.applier.applied())) else { return };
+        let Some(notification) = notification else { return };
+        if !self.role.is_serving(self.applier.applied()) {
+            return;
+        }
 
         // Only now is the commit position certain: a snapshot on disk may be uncommitted.
         let position = self.log.committed().min(self.log.disk.synced()).max(Position::new(self.log.current(), 0));

@@ -353,7 +353,10 @@ impl Leader<'_> {
     /// Once a quorum has accepted the epoch, makes the leader's history the epoch's initial history (Zab paper, step l.1.2).
     fn count_epoch_acks(&mut self) {
         let me = self.ensemble.id();
-        let Some(epoch) = self.leading.epoch.filter(|_| self.leading.phase == Some(EpochPhase::AckEpoch)) else { return };
+        if self.leading.phase != Some(EpochPhase::AckEpoch) {
+            return;
+        }
+        let Some(epoch) = self.leading.epoch else { return };
         if self.leading.accepted_epoch_write.is_some_and(|ticket| self.log.disk.is_synced(ticket)) {
             self.leading.electing.insert(me);
         }

@@ -214,7 +214,10 @@ fn connect_timeout_expired(leading: &Leading, config: &Config, now: Instant) -> 
 
 /// A LOOKING voter that cannot rejoin this leader, because no quorum is connected.
 pub(crate) fn blocked_voter(leading: &Leading, ensemble: &Ensemble, now: Instant) -> Option<NodeId> {
-    let &voter = leading.looking.first().filter(|_| leading.successor.is_none())?;
+    if leading.successor.is_some() {
+        return None;
+    }
+    let &voter = leading.looking.first()?;
     let expects_quorum = leading.is_established() || connect_timeout_expired(leading, &ensemble.config, now);
     let is_connected = |id: NodeId| id == ensemble.id() || leading.learners.contains_key(&id);
     (expects_quorum && !ensemble.lists.is_quorum(is_connected)).then_some(voter)

@@ -158,7 +158,8 @@ impl Polls {
 
     /// The peer's newest notification in this series, unless the peer has been silent since.
     pub(crate) fn latest(&self, id: NodeId) -> Option<Notification> {
-        self.peers.get(&id)?.latest.filter(|_| !self.is_silent(id))
+        let latest = self.peers.get(&id)?.latest?;
+        if self.is_silent(id) { None } else { Some(latest) }
     }
 
     pub(crate) fn deadline(&self, role: &RoleState, config: &Config, has_detector: bool) -> Instant {

@@ -60,7 +60,10 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         let DecodedEntry { id, command } = self.codec.decode(entry)?;
         self.snapshots.on_applied(entry);
         match command {
-            None => self.machine.skip(position),
+            None => {
+                self.machine.skip(position);
+                assert_eq!(self.machine.applied(), position, "the state machine did not record a skipped entry");
+            }
             Some(command) => self.begin_command(entry, id, command, effects),
         }
 
@@ -91,6 +94,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
 
     /// Emits the events and the response of a completed command.
     fn finish(&mut self, command: RunningCommand<M::Event>, response: M::Response, effects: &mut Effects<M>) {
+        // Snapshots are labeled with the applied position. With a wrong one, a restart would repeat or omit commands.
+        assert_eq!(self.machine.applied(), command.position, "the state machine did not record a completed command");
+
         if let Some(observer) = &mut *self.observer {
             observer.on_end(&response);
         }
@@ -183,6 +189,7 @@ impl<E> Applier<E> {
 
     /// Keeps a command until the next loop iteration.
     fn suspend(&mut self, command: RunningCommand<E>) {
+        assert!(!self.is_unfinished(), "the command at {} began before the previous one completed", command.position);
         (self.unfinished, self.stepped) = (Some(command), true);
     }
 

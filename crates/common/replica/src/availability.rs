@@ -90,7 +90,7 @@ impl Availability {
 
         self.since = others_can_serve.then(|| self.since.unwrap_or(now));
         let is_due = self.since.is_some_and(|since| self.withdrawal.is_some() || now.since(since) >= grace);
-        self.withdrawal = impairment.filter(|_| is_due);
+        self.withdrawal = if is_due { impairment } else { None };
         self.withdrawal
     }
 

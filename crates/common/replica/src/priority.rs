@@ -146,7 +146,7 @@ impl PriorityPolicy {
 
     /// The target for a transfer that names none. `None` if priorities make no difference, so that the protocol chooses.
     pub(crate) fn preferred_successor(&self) -> Option<NodeId> {
-        self.preferred_successor.filter(|_| self.is_active())
+        if self.is_active() { self.preferred_successor } else { None }
     }
 
     /// Returns this member's announcement if it has changed or is due to be repeated.

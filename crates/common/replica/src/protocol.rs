@@ -388,7 +388,10 @@ impl<C: Consensus> ProtocolRunner<C> {
     fn try_step(&mut self, now: Instant, input: Input<C::Message>, effects: &mut ProtocolEffects<C>) -> Result<(), DropReason> {
         self.drop_reason = None;
         self.step(now, input, effects);
-        self.drop_reason.take().map_or(Ok(()), Err)
+        match self.drop_reason.take() {
+            Some(reason) => Err(reason),
+            None => Ok(()),
+        }
     }
 
     /// A paused member may have to step down. `next()` is accurate only after expired timers have fired.
@@ -421,7 +424,8 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     fn monitor_leader(&mut self, now: Instant, effects: &mut ProtocolEffects<C>) {
         // Under backpressure, the leader seems silent because its messages are not read.
-        let leader = self.consensus.monitored_leader().filter(|_| self.options.failure_detector && !self.is_full());
+        let is_monitoring = self.options.failure_detector && !self.is_full();
+        let leader = if is_monitoring { self.consensus.monitored_leader() } else { None };
         let is_connected = leader.is_some_and(|leader| self.connected_peers.contains(&leader.id));
         match self.detector.poll(now, leader, is_connected) {
             Some(DetectorAction::Probe(probe)) => effects.push(ProtocolEffect::ProbeHost(probe)),
@@ -496,6 +500,7 @@ impl<C: Consensus> ProtocolRunner<C> {
 
     /// Replaces the commands of ended calls with no-ops, because the replica has already assigned the later positions.
     fn erase_abandoned(commands: &mut [Bytes], requests: Vec<EncodedRequest>, effects: &mut ProtocolEffects<C>) {
+        assert_eq!(commands.len(), requests.len(), "each command needs its request, or another client's write is erased");
         let mut abandoned = Vec::new();
         for (command, request) in commands.iter_mut().zip(requests) {
             if request.call.has_ended() {

@@ -54,7 +54,10 @@ impl Roster {
 
     /// Applies a committed change, unless it was checked against another roster than this one. Returns whether it did.
     pub fn apply(&mut self, position: Position, checked_index: u64, change: &RosterChange) -> bool {
-        let Some(next) = self.after(change).ok().filter(|_| checked_index == self.index) else { return false };
+        if checked_index != self.index {
+            return false;
+        }
+        let Ok(next) = self.after(change) else { return false };
         *self = Roster { index: position.index, term: position.epoch, ..next };
         true
     }

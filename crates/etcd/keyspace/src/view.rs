@@ -208,7 +208,10 @@ impl RangeRequest {
     /// sorts the first `limit + 1` keys, where the extra key determines `more`.
     pub(crate) fn scan_limit(&self) -> usize {
         let limit_applies = self.is_in_key_order() || (self.sort_order == SortOrder::None && !has_filters(self));
-        self.effective_limit().filter(|_| limit_applies).map_or(usize::MAX, |limit| limit.saturating_add(1))
+        match self.effective_limit() {
+            Some(limit) if limit_applies => limit.saturating_add(1),
+            _ => usize::MAX,
+        }
     }
 }
 

@@ -81,7 +81,10 @@ impl CandidateKey {
 
     /// Writes an existing key, unless it was deleted since [`Self::enqueue`]. Concurrent claims all succeed.
     pub fn claim(&self, candidate: Candidate) -> TxnRequest {
-        let write = self.value.clone().filter(|_| candidate.changes_value).map_or_else(|| self.touch(), |value| self.put(value));
+        let write = match &self.value {
+            Some(value) if candidate.changes_value => self.put(value.clone()),
+            _ => self.touch(),
+        };
         TxnRequest {
             compare: vec![self.equals(CompareFieldAndValue::Create(candidate.created))],
             success: vec![write, Op::Range(self.oldest.clone())],

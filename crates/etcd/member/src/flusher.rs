@@ -98,8 +98,11 @@ impl<Proof: Copy> Flusher<Proof> {
         match (self.dirty_since, &self.flushing) {
             (Some(dirty_since), None) if !self.installing => {
                 // A sweep alone needs no idle flush: a copy of the file would not be missing any data.
-                let delay = self.options.idle_flush_delay.filter(|_| self.latest.0 != self.flushed);
-                delay.map_or(Instant::NEVER, |delay| self.latest.1 + delay).min(dirty_since + self.limits.delay)
+                let idle_deadline = match self.options.idle_flush_delay {
+                    Some(delay) if self.latest.0 != self.flushed => self.latest.1 + delay,
+                    _ => Instant::NEVER,
+                };
+                idle_deadline.min(dirty_since + self.limits.delay)
             }
             _ => Instant::NEVER,
         }
@@ -153,7 +156,7 @@ impl<Proof: Copy> Flusher<Proof> {
     }
 
     pub(crate) fn latest_flush(&self) -> Option<&Snapshot> {
-        self.latest_flush.as_ref().filter(|_| !self.installing)
+        if self.installing { None } else { self.latest_flush.as_ref() }
     }
 
     pub(crate) fn on_install(&mut self) {

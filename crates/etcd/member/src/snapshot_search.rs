@@ -63,7 +63,9 @@ impl SnapshotSearch {
         if self.soliciting_rounds > ROUNDS_MAX {
             return SearchAction::GiveUp;
         }
-        let leader = leader.filter(|_| TRANSFER_ROUNDS.contains(&self.soliciting_rounds));
+        if !TRANSFER_ROUNDS.contains(&self.soliciting_rounds) {
+            return SearchAction::Solicit { transfer_to: None };
+        }
         SearchAction::Solicit { transfer_to: leader.and_then(|leader| candidates.find(|&peer| peer != leader)) }
     }
 }

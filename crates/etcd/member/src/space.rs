@@ -125,7 +125,9 @@ impl StorageCondition {
 impl fmt::Display for StorageCondition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.space.name())?;
-        self.data_bytes.map_or(Ok(()), |bytes| write!(f, " data={bytes}"))?;
+        if let Some(bytes) = self.data_bytes {
+            write!(f, " data={bytes}")?;
+        }
         let flags = [
             (self.is_suspended, " suspended"),
             (self.is_repairing, " repairing"),
@@ -167,7 +169,10 @@ impl SpaceView<'_> {
 
     /// Whether the leader's snapshot fits only in place of this member's data file, and the cluster can spare that file.
     pub fn should_discard_data(&self) -> bool {
-        let Some(leader) = self.leader.filter(|_| !self.own.is_repairing) else { return false };
+        if self.own.is_repairing {
+            return false;
+        }
+        let Some(leader) = self.leader else { return false };
         // Without a shortfall, the full disk is a separate one for the log.
         let awaits_relief = self.own.is_suspended && self.shortfall_bytes > 0 && leader.can_relieve(self.own);
         // The disk may have grown since the last transfer.

@@ -200,7 +200,9 @@ impl Sweeper {
     /// Starts the compaction hash, if any, and the next requested checksum. Requested checksums run one at a time.
     fn begin_checksums<V: ValueStore>(&mut self, machine: &mut Keyspace<V>, driver: &impl HousekeepingExecutor<V>) {
         self.started.extend(machine.take_compaction_hash().map(|hashing| HashJob { hashing, token: None }));
-        while let Some(&(scope, token)) = self.checksums.front().filter(|_| !self.is_hashing) {
+        while !self.is_hashing
+            && let Some(&(scope, token)) = self.checksums.front()
+        {
             let started = match scope {
                 _ if !driver.has_waiter(token) => Err(Ok(KeyspaceResponse::Done)),
                 ChecksumScope::History(revision) => machine.begin_hash(revision).map_err(Err),

@@ -79,7 +79,10 @@ pub fn discard_data_file(disk: &Disk) -> Result<(), DiskError> {
 
 /// Fails if the data file is known to be corrupt, even though it can be opened.
 pub fn ensure_no_data_repair(disk: &Disk) -> Result<(), OpenError> {
-    known_damage(disk)?.map_or(Ok(()), |damage| Err(OpenError::DataRepairPending(damage)))
+    match known_damage(disk)? {
+        Some(damage) => Err(OpenError::DataRepairPending(damage)),
+        None => Ok(()),
+    }
 }
 
 /// Loads the data file, or returns the damage that prevents it.

@@ -33,7 +33,8 @@ pub fn repair_metadata(dirs: &MemberDirs, now: Duration) -> Result<(), OpenError
     let has_wal_dir = MarkerFile::read(root)?.is_some_and(|marker| marker.log.is_some());
     repair_file(root, root, dir_ids::FILE, now)?;
     // Every start rewrites the owner and its copy.
-    if let Some(log) = dirs.log.as_ref().filter(|_| has_wal_dir)
+    if has_wal_dir
+        && let Some(log) = &dirs.log
         && read_intact(&log.disk, LOG_MARKER)?.is_none()
         && read_intact(&log.disk, &copy_name(LOG_MARKER))?.is_some()
     {

@@ -100,6 +100,12 @@ fn reopen(
             None => (data_file_dir.create_empty()?.publish()?, None),
         }
     };
+    // Otherwise the member would apply entries of another history, or skip some. A placeholder applies none.
+    assert!(
+        awaited_snapshot.is_some() || log.contains(machine.applied()),
+        "the recovered WAL does not continue from the data file at {}",
+        machine.applied()
+    );
     let log = wal_location.activate(&disk, log)?;
     let journal = Journal::open(&disk)?;
     Ok(OpenedMemberDir { identity, recovered: log.metadata(), log, machine, awaited_snapshot, data_file_dir, journal, lock })
@@ -124,7 +130,8 @@ fn align_log(log: &mut Log, machine: Option<&Machine>) -> Result<(), OpenError> 
 /// Whether the data file is a received snapshot with no later flush. Only then may it be ahead of the WAL, because flushes follow
 /// WAL syncs.
 fn is_received_snapshot(machine: Option<&Machine>) -> Result<bool, DataError> {
-    machine.map_or(Ok(false), |machine| machine.values().file().is_received())
+    let Some(machine) = machine else { return Ok(false) };
+    machine.values().file().is_received()
 }
 
 impl BlankDir {

@@ -67,7 +67,10 @@ impl PendingRestore {
 
 fn rewrite_marker(disk: &Disk, is_restore_pending: bool) -> Result<(), DiskError> {
     let marker = read_intact(disk, MARKER)?.and_then(|text| MarkerFile::parse(&text));
-    marker.map_or(Ok(()), |marker| marker.write_as(disk, is_restore_pending))
+    if let Some(marker) = marker {
+        marker.write_as(disk, is_restore_pending)?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

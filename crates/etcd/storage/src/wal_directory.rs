@@ -98,9 +98,8 @@ impl WalLocation {
         let active = recorded_dir.filter(|(_, recorded)| recorded.stage != WalMoveStage::Moving);
         let location = WalLocation { data: inode(data)?, separate: None };
         let Some(ConfiguredWalDir { disk, generate_id }) = configured else {
-            return active.map_or(Ok(location), |(identity, recorded)| {
-                Err(OpenError::WalDirRequired { identity, data: data.describe(""), log: recorded.dir.clone() })
-            });
+            let Some((identity, recorded)) = active else { return Ok(location) };
+            return Err(OpenError::WalDirRequired { identity, data: data.describe(""), log: recorded.dir.clone() });
         };
         let validate = || match active {
             Some((identity, recorded)) => verify_owner(data, &disk, identity, recorded).map(Some),
@@ -123,7 +122,10 @@ impl WalLocation {
     /// waited for its peers.
     pub(crate) fn verify_not_replaced(&self, data: &Disk) -> Result<(), DiskError> {
         ensure_same_inode(data, &self.data)?;
-        self.separate.as_ref().map_or(Ok(()), |separate| ensure_same_inode(&separate.disk, &separate.inode))
+        if let Some(separate) = &self.separate {
+            ensure_same_inode(&separate.disk, &separate.inode)?;
+        }
+        Ok(())
     }
 
     /// Opens the authoritative copy of the WAL.
@@ -176,6 +178,9 @@ impl LockedWalDir {
 
     /// Records the WAL's location in the data directory's marker.
     fn write_marker(&self, data: &Disk, identity: Identity, ids: Vec<u64>) -> Result<(), DiskError> {
+        // A crash after this write must leave a marker that still matches the WAL directory.
+        assert!(self.id.is_none_or(|id| ids.contains(&id)), "the marker must accept the WAL directory's current id");
+        assert!(self.id.is_some() || self.stage == WalMoveStage::Moving, "a WAL directory without an id cannot be authoritative");
         let log = RecordedWalDir { stage: self.stage, ids, dir: self.disk.describe("") };
         MarkerFile { identity, initialized: true, log: Some(log) }.write(data)
     }

@@ -162,6 +162,9 @@ fn wal_damage(error: &OpenError) -> Option<Damage> {
 impl OpenedMemberDir {
     /// Fails while the WAL lacks entries that the member may have acknowledged.
     pub fn ensure_wal_complete(&self) -> Result<(), OpenError> {
-        self.recovered.lost.map_or(Ok(()), |_| Err(WalRepairError::Unfinished(self.identity).into()))
+        if self.recovered.lost.is_some() {
+            return Err(WalRepairError::Unfinished(self.identity).into());
+        }
+        Ok(())
     }
 }

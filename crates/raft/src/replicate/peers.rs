@@ -54,8 +54,11 @@ impl Peers {
 
     /// Extends the pin of a busy peer, unless it has already acknowledged its snapshot.
     pub(crate) fn extend_pin(&mut self, peer: NodeId, matched: u64, now: Instant, until: Instant) {
-        let pin = self.log_pins.get_mut(&peer).filter(|pin| pin.until > now && matched < pin.after);
-        if let Some(pin) = pin.filter(|_| !self.is_disk_low) {
+        if !self.is_disk_low
+            && let Some(pin) = self.log_pins.get_mut(&peer)
+            && pin.until > now
+            && matched < pin.after
+        {
             pin.until = pin.until.max(until);
         }
     }

@@ -416,7 +416,10 @@ impl Ensemble {
 
     /// Records the candidate in a voter's notification.
     pub(crate) fn learn_candidate(&mut self, from: NodeId, notification: Notification) {
-        let Some(memberships) = self.memberships.as_mut().filter(|_| !notification.is_poll()) else { return };
+        if notification.is_poll() {
+            return;
+        }
+        let Some(memberships) = self.memberships.as_mut() else { return };
         match u64::try_from(notification.vote.leader) {
             Ok(candidate) if notification.state == State::Looking && self.lists.weight(from) > 0 => {
                 memberships.peer_candidates.insert(from, NodeId(candidate));

@@ -126,7 +126,10 @@ impl AuditTrail {
 
     /// Reports the deleted nodes if the transaction closed a session.
     pub(crate) fn on_applied(&mut self, position: Position, events: &[Event]) {
-        let Some(&Event::SessionClosed(session)) = events.last().filter(|_| position > self.replayed) else { return };
+        if position <= self.replayed {
+            return;
+        }
+        let Some(&Event::SessionClosed(session)) = events.last() else { return };
         for event in events {
             if let Event::Node { path, .. } = event {
                 let deletion = AuditEvent::new("ephemeralZNodeDeletionOnSessionCloseOrExpire", AuditResult::Success);

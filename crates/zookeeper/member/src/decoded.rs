@@ -59,8 +59,11 @@ impl WriteDecoder {
             let Some(length) = self.take_length(&mut rest) else { return decoded };
             self.remaining_bytes = length;
             let offset = (bytes.len() - rest.len()).checked_sub(4);
-            let frame = rest.get(..length).filter(|_| length <= self.frame_bytes_max && decoded.has_capacity());
-            if let Some((offset, frame)) = offset.zip(frame.filter(|frame| is_write_frame(frame)))
+            if let Some(offset) = offset
+                && let Some(frame) = rest.get(..length)
+                && length <= self.frame_bytes_max
+                && decoded.has_capacity()
+                && is_write_frame(frame)
                 && let Ok(request) = decode_request(frame, self.frame_bytes_max)
                 && let RequestBody::Write(write) = &request.request
             {

@@ -110,7 +110,10 @@ impl ElectionHold {
     /// server has reached its leader, and extends that limit once.
     pub(crate) fn on_role(&mut self, view: &ServerView<'_>, duration: Duration) {
         let has_leader = matches!(view.role, Role::Follower { leader: Some(_) } | Role::Learner { leader: Some(_) });
-        let Some(timer) = self.timer.as_mut().filter(|_| has_leader && self.is_leaderless) else { return };
+        if !has_leader || !self.is_leaderless {
+            return;
+        }
+        let Some(timer) = self.timer.as_mut() else { return };
 
         let has_new_epoch = self.served_in.is_some_and(|(served, _)| served < view.epoch);
         if has_new_epoch && !timer.is_synchronizing {

@@ -189,11 +189,14 @@ impl Confirmations {
     }
 
     fn enforced_lease(&self, connection: &Connection, is_holding: bool) -> Option<SessionLease> {
-        connection.lease.filter(|_| self.leader != LeaderKind::Legacy || is_holding)
+        if self.leader != LeaderKind::Legacy || is_holding { connection.lease } else { None }
     }
 
     fn renew_at(&self, lease: SessionLease) -> Instant {
-        self.last.filter(|_| self.leader != LeaderKind::Unknown).map_or(lease.since, |last| last + lease.timeout / 10)
+        match self.last {
+            Some(last) if self.leader != LeaderKind::Unknown => last + lease.timeout / 10,
+            _ => lease.since,
+        }
     }
 
     fn withhold_at(&self, lease: SessionLease) -> Instant {

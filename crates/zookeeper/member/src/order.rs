@@ -90,7 +90,10 @@ impl ConnectionTable {
     ) {
         for entry in entries {
             let Some(write_id) = txn::origin_of(&entry.data) else { continue };
-            let Some(id) = self.of_session(write_id.0).filter(|_| !submissions.is_in_flight(write_id)) else { continue };
+            let Some(id) = self.of_session(write_id.0) else { continue };
+            if submissions.is_in_flight(write_id) {
+                continue;
+            }
             let Some(connection) = self.get_mut(id) else { continue };
             match connection.ownership {
                 Ownership::Recorded => connection.ownership = Ownership::Uncertain,

@@ -167,7 +167,7 @@ impl ConnectionRelay {
         self.output.extend_from_slice(&output[..taken]);
         output.advance(taken);
         // A relayed reply must not overtake the remaining output or land in the middle of a frame.
-        self.permit = permit.filter(|_| output.is_empty());
+        self.permit = if output.is_empty() { permit } else { None };
         if output.is_empty() { SendResult::All } else { SendResult::Partial }
     }
 

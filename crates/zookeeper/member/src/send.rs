@@ -81,8 +81,10 @@ impl Connections {
             return sockets.resume_reading(id, self.has_more(id));
         }
 
-        let publisher = self.publisher.as_ref().filter(|_| !is_holding);
-        let permit = publisher.and_then(|publisher| publisher.permit(connection, &self.settings.logins, lease_end));
+        let permit = match &self.publisher {
+            Some(publisher) if !is_holding => publisher.permit(connection, &self.settings.logins, lease_end),
+            _ => None,
+        };
         let output_bytes = connection.output.len();
         connection.output_len_max = connection.output_len_max.max(output_bytes);
         let result = sockets.send(id, &mut connection.output, permit);

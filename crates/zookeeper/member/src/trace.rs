@@ -193,7 +193,9 @@ impl Tracer {
         call: &RequestWithHeader,
         arrived_at: Instant,
     ) -> Option<Trace> {
-        self.slow_threshold.filter(|_| call.op != opcode::PING)?;
+        if self.slow_threshold.is_none() || call.op == opcode::PING {
+            return None;
+        }
         self.new_trace(table, id, call.op, describe::request_path(&call.request), arrived_at)
     }
 

@@ -74,7 +74,7 @@ impl RequestWindow {
     }
 
     pub(crate) fn pipelining(&self, now: Instant) -> PipelineLimits {
-        let pipeline_bytes = self.pipeline_bytes.filter(|_| now < self.contended_until);
+        let pipeline_bytes = if now < self.contended_until { self.pipeline_bytes } else { None };
         let bytes_max = pipeline_bytes.unwrap_or(usize::MAX).max(PIPELINE_BYTES_MIN);
         PipelineLimits { share: self.share, total: self.bytes, bytes_max }
     }

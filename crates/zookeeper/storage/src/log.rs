@@ -155,7 +155,9 @@ impl Log {
         links.retain(|first, _| numbers.binary_search(&first.zxid()).is_ok());
         let mut preceding = Some(self.base).filter(|&base| base == self.valid_snapshot);
         for file in &self.files {
-            if let Some(preceding) = preceding.replace(file.last).filter(|_| file.first.index == 1) {
+            if let Some(preceding) = preceding.replace(file.last)
+                && file.first.index == 1
+            {
                 links.insert(file.first, preceding);
             }
         }
@@ -299,7 +301,10 @@ impl Log {
     }
 
     fn with_summary(&mut self, work: impl FnOnce(&mut Summary) -> Result<(), DiskError>) -> Result<(), DiskError> {
-        self.summary.as_mut().map_or(Ok(()), work)
+        match &mut self.summary {
+            Some(summary) => work(summary),
+            None => Ok(()),
+        }
     }
 
     /// All entries must be durable.
@@ -379,7 +384,10 @@ impl Log {
 
     fn sync_entries(&mut self) -> Result<(), DiskError> {
         self.flush()?;
-        self.current.as_mut().map_or(Ok(()), Appender::sync)
+        if let Some(current) = &mut self.current {
+            current.sync()?;
+        }
+        Ok(())
     }
 
     /// Syncs and closes the current file. Recovery treats the existence of a later file as proof that earlier ones were durable.

@@ -70,8 +70,10 @@ impl<'a> Startup<'a> {
         empty: impl FnOnce() -> Vec<Bytes>,
     ) -> Result<RecoveredStore, OpenError> {
         let has_peers = policy.is_some_and(|policy| policy.has_peers);
-        let verified =
-            self.evidence.head.filter(|_| has_peers).map_or(Ok(()), |head| self.epochs.verify(self.data, self.log_disk, head));
+        let verified = match self.evidence.head {
+            Some(head) if has_peers => self.epochs.verify(self.data, self.log_disk, head),
+            _ => Ok(()),
+        };
         let recovered = verified.and_then(|()| {
             // Another implementation has followed a later leader, which may have truncated the log.
             self.evidence.head.take_if(|head| self.epochs.current > Some(head.next_current));
@@ -196,7 +198,10 @@ impl<'a> Startup<'a> {
         let (Some(found), Some(accepted)) = (error.damage(), self.epochs.accepted) else { return Err(error) };
         let Some(marker) = self.marker(&error, accepted)? else { return Err(error) };
         let unfinished = repair::history(self.data).into_iter().rfind(|record| record.state == State::Repairing);
-        let damage = unfinished.filter(|_| self.epochs.marker.is_some()).map_or(found, |record| record.damage);
+        let damage = match unfinished {
+            Some(record) if self.epochs.marker.is_some() => record.damage,
+            _ => found,
+        };
         // Mark the directory even if the history forbids the repair.
         let epochs = Epochs::begin_repair(self.data, accepted, self.epochs.pending, marker)?;
         repair::begin(self.data, &damage, now)?;

@@ -63,7 +63,10 @@ impl Tree {
 
     /// Checks against the applied usage. As in Java, pending changes are not counted, and a zero delta is not checked.
     pub(crate) fn check_quota(&mut self, path: &str, count: i64, bytes: i64) -> Result<(), ErrorCode> {
-        let Some(quota_path) = self.quotas.longest_prefix(path).filter(|_| count != 0 || bytes != 0) else { return Ok(()) };
+        if count == 0 && bytes == 0 {
+            return Ok(());
+        }
+        let Some(quota_path) = self.quotas.longest_prefix(path) else { return Ok(()) };
         let Some((limits, used)) = self.limits_and_usage(quota_path) else { return Ok(()) };
         for (resource, used, delta) in [(QuotaResource::Count, used.count(), count), (QuotaResource::Bytes, used.bytes(), bytes)]
         {

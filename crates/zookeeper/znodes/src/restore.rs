@@ -75,7 +75,8 @@ impl Tree {
             if path == "/" {
                 return Ok(());
             }
-            let parent = path::parent(&path).filter(|_| path.starts_with('/') && !path::name(&path).is_empty());
+            let is_well_formed = path.starts_with('/') && !path::name(&path).is_empty();
+            let parent = if is_well_formed { path::parent(&path) } else { None };
             let Some(parent) = parent.and_then(|parent| self.nodes.find(parent)) else {
                 return Err(SnapshotFieldReader::error_at(offset, &format!("a path whose parent precedes it, found {path:?}")));
             };

@@ -77,7 +77,7 @@ impl ContainerSweep {
         let expired =
             batch.iter().map(|&slot| tree.nodes.get(slot)).filter(|node| node.children() == 0 && tree.is_expired(&node.stat));
         self.candidates.extend(expired.map(|node| node.path.to_string()));
-        let last = batch.last().copied().filter(|_| batch.len() == SCAN_BATCH_SIZE);
+        let last = if batch.len() == SCAN_BATCH_SIZE { batch.last().copied() } else { None };
         self.cursor = match (cursor, last) {
             (SweepCursor::Containers(_), Some(last)) => Some(SweepCursor::Containers(Some(last))),
             (SweepCursor::Containers(_), None) => Some(SweepCursor::Ttls(None)),

@@ -66,6 +66,9 @@ impl PriorityAnnouncement {
 impl fmt::Display for PriorityAnnouncement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.priority.0)?;
-        self.reachable_voters.map_or(Ok(()), |voters| write!(f, " ready={voters}"))
+        if let Some(voters) = self.reachable_voters {
+            write!(f, " ready={voters}")?;
+        }
+        Ok(())
     }
 }

@@ -18,7 +18,7 @@ impl<C: Consensus> ProtocolRunner<C> {
         }
 
         let mut view = view(&self.consensus);
-        let leader = self.role.leader(self.me).filter(|_| self.consensus.serving());
+        let leader = if self.consensus.serving() { self.role.leader(self.me) } else { None };
         let follows = leader.is_some() && matches!(self.role, Role::Follower { .. });
         let keeps_up = self.priority.readiness.update(now, &view, follows);
         if !self.priority.is_active() {
@@ -49,7 +49,7 @@ impl<C: Consensus> ProtocolRunner<C> {
     /// Transfers leadership, by default to the follower with the highest priority, and declines to take it back for a while.
     pub(super) fn resign(&mut self, now: Instant, to: Option<NodeId>, effects: &mut ProtocolEffects<C>) {
         self.priority.readiness.resigned_at = Some(now);
-        let to = to.or(self.priority.preferred_successor().filter(|_| self.role == Role::Leader));
+        let to = if to.is_none() && self.role == Role::Leader { self.priority.preferred_successor() } else { to };
         self.step(now, Input::TransferLeadership { to }, effects);
     }
 }

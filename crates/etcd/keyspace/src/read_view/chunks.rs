@@ -152,9 +152,9 @@ impl<V: ReadValues> ReadView<V> {
         let (mut chunk, mut size, mut read, keys_only) = (Vec::new(), 0, self.values.reader(), cursor.keys_only);
         if bytes > 0 && !cursor.is_done() {
             self.advance(cursor, &mut |key, history, key_rev| {
-                let kv = match history.lease_at(key_rev).filter(|_| keys_only) {
-                    Some(lease) => key_rev.without_value(key, lease),
-                    None => expect_put(key_rev.at, read(key_rev.at)),
+                let kv = match history.lease_at(key_rev) {
+                    Some(lease) if keys_only => key_rev.without_value(key, lease),
+                    _ => expect_put(key_rev.at, read(key_rev.at)),
                 };
                 size += size_of::<KeyValue>() + kv.key.len() + kv.value.len();
                 // A fetched key shares its allocation with the value and would keep it alive.
@@ -187,7 +187,9 @@ impl<V: ReadValues> ReadView<V> {
         for (at, length) in to_fetch {
             let mut kv = expect_put(at, read(at));
             let bytes = core::mem::take(&mut kv.value).len();
-            if let Some(length) = length.filter(|_| self.values.is_intact()) {
+            if let Some(length) = length
+                && self.values.is_intact()
+            {
                 length.set(bytes);
             }
             measure(kv, if keys_only { 0 } else { bytes });

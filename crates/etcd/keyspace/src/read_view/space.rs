@@ -55,7 +55,10 @@ impl<V: ReadValues> ReadView<V> {
                     _ if change.is_deletion() => DELETION_OVERHEAD_BYTES,
                     Some(length) => PUT_OVERHEAD_BYTES + length,
                     None => {
-                        let Some(KeyChange::Put(kv)) = read(change.at).filter(|_| self.is_intact()) else { continue };
+                        let Some(KeyChange::Put(kv)) = read(change.at) else { continue };
+                        if !self.is_intact() {
+                            continue;
+                        }
                         if let Some(cached) = cached {
                             cached.set(kv.value.len());
                         }

@@ -75,7 +75,9 @@ impl<K: Ord, V: Counted> Node<K, V> {
                 let (lowest, highest) = (start.map_or(0, position), end.map_or(children.len() - 1, position));
                 let mut count = 0;
                 for (index, child) in (lowest..).zip(&children[lowest..=highest]) {
-                    count += match (start.filter(|_| index == lowest), end.filter(|_| index == highest)) {
+                    let start = if index == lowest { start } else { None };
+                    let end = if index == highest { end } else { None };
+                    count += match (start, end) {
                         (None, None) if child.count.since <= at => child.count.alive,
                         (start, end) => child.node.count(start, end, at, leaf_budget)?,
                     };

@@ -116,7 +116,10 @@ impl<F> Index<F> {
     /// Returns the ranges to read, starting at or before `first`. Empty if the log starts later, because the caller assumes that
     /// the result has no gap.
     pub(super) fn plan(&self, first: Position) -> Vec<LogFileRange<F>> {
-        let Some(start) = self.before(first).filter(|_| first >= self.base) else { return Vec::new() };
+        if first < self.base {
+            return Vec::new();
+        }
+        let Some(start) = self.before(first) else { return Vec::new() };
         let range = |(&number, indexed): (&u64, &FileWithWrittenEnd<F>)| {
             let offset = if number == start.file { start.offset } else { FILE_HEADER_BYTES };
             LogFileRange { number, file: Arc::clone(&indexed.file), offset, end: indexed.end }

@@ -96,7 +96,9 @@ impl Log {
     fn drop_files_before(&mut self, number: u64) {
         let files = self.files.len();
         self.files.retain(|file| file.number >= number);
-        if let Some(LogFile { first, .. }) = self.files.first().filter(|_| self.files.len() < files) {
+        if self.files.len() < files
+            && let Some(LogFile { first, .. }) = self.files.first()
+        {
             self.base = first.before_zxid();
         }
         self.index.lock().expect("index lock poisoned").compact(number, self.base);

@@ -157,7 +157,10 @@ pub(super) fn recover(
         } else {
             let start = suffix_start(&file.file, file.number, newest);
             let start = start.map_err(disk_error(disk, DiskOperation::Read, &log_path(file.number)))?;
-            let Some(start) = start.filter(|_| file.version.is_none() || evidence.head.is_some()) else { return Err(error) };
+            let Some(start) = start else { return Err(error) };
+            if file.version.is_some() && evidence.head.is_none() {
+                return Err(error);
+            }
             let written_by = file.written_by.or(Some(WrittenBy::Other));
             let suffix = SegmentFile { file: Arc::clone(&file.file), start, written_by, version: None, ..*file };
             ends.push(Some(read(&mut scanner, &suffix, later, batch_bytes)?));
@@ -170,7 +173,10 @@ pub(super) fn recover(
     if let Some(head) = evidence.head.filter(|head| head.last > last)
         && !is_earlier_copy(disk, &segments, &ends, evidence)?
     {
-        let number = segments.last().filter(|_| !ends_at_mark).map_or(last.zxid() + 1, |file| file.number);
+        let number = match segments.last() {
+            Some(file) if !ends_at_mark => file.number,
+            _ => last.zxid() + 1,
+        };
         return Err(LogError::Truncated { file: disk.describe(&log_path(number)), last, synced: head.last });
     }
     repair(disk, &segments, &ends, &mut warnings)?;

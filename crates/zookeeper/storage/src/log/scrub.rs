@@ -7,7 +7,7 @@ use super::record::{self, FILE_HEADER_BYTES};
 use super::{Log, file_zxids};
 use crate::directory::{self, log_path, snapshot_path};
 use crate::snapshot::verify_uncached;
-use crate::summary::{Evidence, LOG_SUMMARY, Summary};
+use crate::summary::{Evidence, LOG_SUMMARY};
 use consensus::Position;
 use std::sync::{Arc, Weak};
 use storage::repair::{Component, Damage};
@@ -49,7 +49,9 @@ impl Log {
 
     /// If a file that failed verification is still needed, returns the position that a snapshot must reach to replace it.
     pub fn confirm(&mut self, target: &ScrubTarget) -> Result<Option<Position>, DiskError> {
-        self.summary.as_ref().map_or(Ok(()), Summary::check_directory)?;
+        if let Some(summary) = &self.summary {
+            summary.check_directory()?;
+        }
         let (newest, _) = self.newest_snapshot()?;
         if let Kind::Snapshot(position) = target.kind {
             return Ok((position == newest).then_some(position));
@@ -65,7 +67,9 @@ impl Log {
 
     /// Verifies the summary, which changes with every sync. Returns the damage if it had to be rewritten.
     pub fn scrub_summary(&mut self) -> Result<Option<Damage>, DiskError> {
-        self.summary.as_ref().map_or(Ok(()), Summary::check_directory)?;
+        if let Some(summary) = &self.summary {
+            summary.check_directory()?;
+        }
         if self.repair.is_some() || self.summary.is_none() {
             return Ok(None);
         }

@@ -108,8 +108,11 @@ impl Reader {
                 return Ok(());
             }
             // Skip a framed record as a whole, because a client's data may look like records.
-            let framed = window.at(offset, RECORD_HEADER_BYTES)?.last_chunk().filter(|_| is_framed);
-            let mut end = offset + 1 + framed.map_or(0, |length| u64::from(u32::from_be_bytes(*length)));
+            let framed_bytes = match window.at(offset, RECORD_HEADER_BYTES)?.last_chunk() {
+                Some(length) if is_framed => u64::from(u32::from_be_bytes(*length)),
+                _ => 0,
+            };
+            let mut end = offset + 1 + framed_bytes;
             while end < scan.last_record && record::read_at(&mut window, end, length, Position::ZERO)?.is_none() {
                 end += 1;
             }
