@@ -1,6 +1,6 @@
 //! The archive of a continuous backup. The input is the name of an object, and a segment or manifest that gets a valid checksum.
 
-use archive::{Contents, Loader, Machine, Result, StateHash, Store, Target, Version};
+use archive::{Contents, Loader, Machine, ProductError, StateHash, Store, StoreError, Target, Version};
 use bytes::Bytes;
 use consensus::Entry;
 use std::ops::RangeInclusive;
@@ -35,21 +35,21 @@ pub(crate) fn examples() -> Vec<Vec<u8>> {
 }
 
 impl Store for OneSegment<'_> {
-    fn put(&self, _: &str, _: Bytes) -> Result<()> {
+    fn put(&self, _: &str, _: Bytes) -> Result<(), StoreError> {
         unreachable!("a restore only reads")
     }
 
-    fn get(&self, name: &str) -> Result<Option<Bytes>> {
+    fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
         let body = [b"QUORBKP1", self.0].concat();
         let checksum = crc32c::crc32c_append(crc32c::crc32c(name.as_bytes()), &body);
         Ok(Some([&body[..], &checksum.to_le_bytes()].concat().into()))
     }
 
-    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>> {
+    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>, StoreError> {
         Ok(self.get(name)?.map(|object| (object, Version(String::new()))))
     }
 
-    fn put_if(&self, _: &str, _: Bytes, _: Option<&Version>) -> Result<Option<Version>> {
+    fn put_if(&self, _: &str, _: Bytes, _: Option<&Version>) -> Result<Option<Version>, StoreError> {
         unreachable!("a restore only reads")
     }
 
@@ -57,12 +57,12 @@ impl Store for OneSegment<'_> {
         None
     }
 
-    fn list(&self, dir: &str) -> Result<Vec<String>> {
+    fn list(&self, dir: &str) -> Result<Vec<String>, StoreError> {
         let names = [BASE, SEGMENTS[0], SEGMENTS[1], &String::from_utf8_lossy(self.0)].map(str::to_owned);
         Ok(names.into_iter().filter(|name| name.starts_with(dir)).collect())
     }
 
-    fn delete(&self, _: &str) -> Result<()> {
+    fn delete(&self, _: &str) -> Result<(), StoreError> {
         unreachable!("a restore only reads")
     }
 }
@@ -70,13 +70,13 @@ impl Store for OneSegment<'_> {
 impl Loader for Counter {
     type Machine = Counter;
 
-    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Counter> {
+    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Counter, ProductError> {
         Ok(Counter(chunks.count() as u64))
     }
 }
 
 impl Machine for Counter {
-    fn apply(&mut self, _: &Entry) -> Result<()> {
+    fn apply(&mut self, _: &Entry) -> Result<(), ProductError> {
         self.0 += 1;
         Ok(())
     }
@@ -85,7 +85,7 @@ impl Machine for Counter {
         self.0
     }
 
-    fn hash_like(&mut self, _: &StateHash) -> Result<Option<u64>> {
+    fn hash_like(&mut self, _: &StateHash) -> Result<Option<u64>, ProductError> {
         Ok(Some(self.0))
     }
 }

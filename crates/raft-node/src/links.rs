@@ -35,6 +35,15 @@ pub(crate) struct Session {
     outbox: Mutex<Outbox>,
 }
 
+/// Why a peer has no session.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NoSession {
+    #[error("not connected")]
+    NotConnected,
+    #[error("{0}")]
+    Closed(String),
+}
+
 impl Links {
     pub(crate) fn open(&self, peer: NodeId, process: u64, received_bytes: Arc<AtomicU64>) -> Arc<Session> {
         let session = Arc::new(Session { process, received_bytes, ..Session::default() });
@@ -62,11 +71,11 @@ impl Links {
     }
 
     /// The connected process, or the reason why there is none.
-    pub(crate) fn process(&self, peer: NodeId) -> Result<u64, String> {
+    pub(crate) fn process(&self, peer: NodeId) -> Result<u64, NoSession> {
         match lock(&self.0).get(&peer) {
             Some(Link { session: Some(session), .. }) => Ok(session.process),
-            Some(Link { error: Some(error), .. }) => Err(error.clone()),
-            _ => Err("not connected".to_owned()),
+            Some(Link { error: Some(error), .. }) => Err(NoSession::Closed(error.clone())),
+            _ => Err(NoSession::NotConnected),
         }
     }
 

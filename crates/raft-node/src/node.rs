@@ -52,7 +52,8 @@ impl<S: StateMachine> Node<S> {
     /// Adds a member that does not vote yet. Then start it with [`Options::join`]. Repeating this call does no harm.
     pub async fn add_learner(&self, id: u64, address: impl Into<String>) -> Result<(), Error> {
         let address = address.into();
-        crate::options::validate_member(id, &address).map_err(|problem| Error::NotApplied(Cause::InvalidMember(problem)))?;
+        crate::options::validate_member(id, &address)
+            .map_err(|problem| Error::NotApplied(Cause::InvalidMember(problem.to_string())))?;
         if !self.shared().options.first_start().may_have_peers() {
             return Err(Error::NotApplied(Cause::InvalidMember(SOLE_FOUNDER.to_owned())));
         }
@@ -114,12 +115,19 @@ impl<S: StateMachine> Node<S> {
         let applied = shared.applied.load(Ordering::Relaxed);
         let log = shared.log.get();
 
+        let is_leader = leader == Some(shared.options.id);
+        let link_error = |id: u64| {
+            if id == shared.options.id {
+                return None;
+            }
+            shared.links.process(NodeId(id)).err().map(|error| error.to_string())
+        };
         let members = metadata.addresses().map(|(id, address)| Member {
             id,
             address: address.to_owned(),
             is_voter: metadata.roster.voters.contains(&id),
-            error: shared.links.process(NodeId(id)).err().filter(|_| id != shared.options.id),
-            progress: log.progress(id, shared.clock.now()).filter(|_| leader == Some(shared.options.id)),
+            error: link_error(id),
+            progress: if is_leader { log.progress(id, shared.clock.now()) } else { None },
         });
         Status {
             id: shared.options.id,

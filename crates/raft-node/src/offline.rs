@@ -85,7 +85,7 @@ async fn run(
     options: &Options,
     operation: impl AsyncFnOnce(&Options) -> Result<(), NodeError> + Send + 'static,
 ) -> Result<(), NodeError> {
-    options.validate().map_err(NodeError::InvalidOptions)?;
+    options.validate()?;
     let options = options.clone();
     let execute = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(NodeError::thread)?;

@@ -95,12 +95,14 @@ impl Options {
         }
     }
 
-    pub(crate) fn validate(&self) -> Result<(), String> {
+    pub(crate) fn validate(&self) -> Result<(), NodeError> {
         let mut addresses = BTreeSet::new();
         for (&id, address) in &self.peers {
-            validate_member(id, address)?;
+            validate_member(id, address).map_err(|error| NodeError::InvalidOptions(error.to_string()))?;
             if !addresses.insert(address) {
-                return Err(format!("peers has the address {address} twice; give each member its own"));
+                return Err(NodeError::InvalidOptions(format!(
+                    "peers has the address {address} twice; give each member its own"
+                )));
             }
         }
 
@@ -122,7 +124,7 @@ impl Options {
         } else {
             return Ok(());
         };
-        Err(problem)
+        Err(NodeError::InvalidOptions(problem))
     }
 
     pub(crate) fn first_start(&self) -> FirstStart {
@@ -164,7 +166,16 @@ pub fn parse_peers(list: &str) -> Result<BTreeMap<u64, String>, NodeError> {
     Ok(peers)
 }
 
-pub(crate) fn validate_member(id: u64, address: &str) -> Result<(), String> {
+/// An id or an address that no member can have.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidMember {
+    #[error("member id 0: expected at least 1")]
+    ZeroId,
+    #[error("address {address:?} of member {id}: expected the HOST:PORT at which its peers reach it")]
+    Address { id: u64, address: String },
+}
+
+pub(crate) fn validate_member(id: u64, address: &str) -> Result<(), InvalidMember> {
     let is_name = |host: &str| {
         (1..=254).contains(&host.len()) && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
     };
@@ -174,9 +185,9 @@ pub(crate) fn validate_member(id: u64, address: &str) -> Result<(), String> {
     };
 
     if id == 0 {
-        Err("member id 0: expected at least 1".to_owned())
+        Err(InvalidMember::ZeroId)
     } else if !is_valid {
-        Err(format!("address {address:?} of member {id}: expected the HOST:PORT at which its peers reach it"))
+        Err(InvalidMember::Address { id, address: address.to_owned() })
     } else {
         Ok(())
     }

@@ -31,7 +31,7 @@ pub(crate) use outbox::Outbox;
 pub(crate) use security::Security;
 
 use crate::NodeError;
-use crate::disk::{Directory, Metadata, RECEIVED_SNAPSHOT, ReceivedSnapshot, SUPERSEDED};
+use crate::disk::{Directory, Metadata, PeerRejection, RECEIVED_SNAPSHOT, ReceivedSnapshot, SUPERSEDED};
 use crate::frame::invalid;
 use crate::protocol_loop::LocalEvent;
 use crate::recorder::Recorder;
@@ -226,7 +226,7 @@ impl Transport {
 
     async fn update_metadata(
         self: &Arc<Self>,
-        update: impl Fn(&Metadata) -> Result<Metadata, String> + Send + 'static,
+        update: impl Fn(&Metadata) -> Result<Metadata, PeerRejection> + Send + 'static,
     ) -> io::Result<()> {
         let current = self.shared.metadata();
         if update(&current).map_err(invalid)? == *current {

@@ -264,7 +264,9 @@ impl ProtocolIo for ProtocolLoop {
     fn on_replica(&mut self, message: FromReplica) {
         match message {
             FromReplica::Command(command) => {
-                if let Some(superseded) = self.captured.take_if(|_| matches!(command, ProtocolCommand::Installed(_))) {
+                if matches!(command, ProtocolCommand::Installed(_))
+                    && let Some(superseded) = self.captured.take()
+                {
                     // Its destructor is the user's code.
                     tokio::task::spawn_blocking(move || drop(superseded));
                 }

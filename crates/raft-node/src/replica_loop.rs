@@ -280,7 +280,10 @@ impl<S: StateMachine> ReplicaLoop<S> {
         self.effects = effects;
 
         responses::deliver(take(&mut self.responses));
-        self.replica.machine_mut().error.take().map_or(Ok(()), Err)
+        match self.replica.machine_mut().error.take() {
+            Some(error) => Err(error),
+            None => Ok(()),
+        }
     }
 
     fn save_snapshot(&mut self, snapshot: Snapshot, chunks: DetachedSnapshot) {

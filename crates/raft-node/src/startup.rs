@@ -26,7 +26,7 @@ pub(crate) struct Opened {
 
 /// Blocks the runtime, which has no other work yet. A new member stores no metadata until all checks have passed.
 pub(crate) async fn open(options: &Options, state: &mut impl StateMachine) -> Result<Opened, NodeError> {
-    options.validate().map_err(NodeError::InvalidOptions)?;
+    options.validate()?;
     let security = Security::new(options)?;
     if options.join && options.peers.len() == 1 && !Directory::is_initialized(&options.dir) {
         return Err(NodeError::InvalidOptions(format!(

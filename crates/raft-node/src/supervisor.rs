@@ -111,7 +111,10 @@ fn run<S: StateMachine>(
     // This drops the tasks, and with them the sockets and the threads' queues. It does not wait for a DNS lookup.
     runtime.shutdown_background();
     supervisor.join();
-    shared.failure().map_or(Ok(()), Err)
+    match shared.failure() {
+        Some(error) => Err(error),
+        None => Ok(()),
+    }
 }
 
 struct Supervisor<S: StateMachine> {

@@ -1,7 +1,7 @@
 //! Reads what an archive contains, and changes its manifest for an operator.
 
 use crate::format::{ReadError, decode_manifest, encode_manifest, read_segment};
-use crate::{Result, Store, Version};
+use crate::{Store, StoreError, Version};
 use archivist::{Catalog, Listing, Manifest};
 use runtime::clock::random_u64;
 
@@ -16,9 +16,20 @@ pub struct Contents {
     pub is_manifest_lost: bool,
 }
 
+/// Why the manifest cannot be read or changed.
+#[derive(Debug, thiserror::Error)]
+pub enum ManifestError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("the archive has no valid manifest. Check the URL, that the members run a version after 0.2.0, and their logs")]
+    Missing,
+    #[error("the members have changed the manifest during every attempt to write it; try again")]
+    Contended,
+}
+
 impl Contents {
     /// Returns `None` if the archive is empty.
-    pub fn read(store: &dyn Store) -> Result<Option<Contents>> {
+    pub fn read(store: &dyn Store) -> Result<Option<Contents>, StoreError> {
         let mut contents = Contents::read_once(store)?;
 
         // An object is not lost if it has expired since the manifest was read.
@@ -34,7 +45,7 @@ impl Contents {
         Ok(contents)
     }
 
-    fn read_once(store: &dyn Store) -> Result<Option<Contents>> {
+    fn read_once(store: &dyn Store) -> Result<Option<Contents>, StoreError> {
         let (mut stored, version) = fetch_manifest(store)?;
         let listing = list(store)?;
         let contained = contained_manifest(store, stored.as_ref(), &listing)?;
@@ -50,21 +61,22 @@ impl Contents {
     }
 }
 
-pub fn read_manifest(store: &dyn Store) -> Result<Manifest> {
-    require(fetch_manifest(store)?.0)
+pub fn read_manifest(store: &dyn Store) -> Result<Manifest, ManifestError> {
+    let (manifest, _) = fetch_manifest(store)?;
+    manifest.ok_or(ManifestError::Missing)
 }
 
 /// Applies `edit` to the latest manifest, and returns the version that was written.
-pub fn edit_manifest(store: &dyn Store, mut edit: impl FnMut(&mut Manifest)) -> Result<Manifest> {
+pub fn edit_manifest(store: &dyn Store, mut edit: impl FnMut(&mut Manifest)) -> Result<Manifest, ManifestError> {
     replace_manifest(store, |manifest| {
-        let mut manifest = require(manifest)?;
+        let mut manifest = manifest.ok_or(ManifestError::Missing)?;
         edit(&mut manifest);
         Ok(manifest)
     })
 }
 
 /// Gives the archive to the cluster of a process. Rebuilds a manifest that is lost or outdated.
-pub fn offer(store: &dyn Store, process: u64) -> Result<Manifest> {
+pub fn offer(store: &dyn Store, process: u64) -> Result<Manifest, ManifestError> {
     let listing = list(store)?;
     replace_manifest(store, |manifest| {
         let manifest = match manifest.filter(|manifest| !manifest.is_older_than(&listing)) {
@@ -77,7 +89,10 @@ pub fn offer(store: &dyn Store, process: u64) -> Result<Manifest> {
     })
 }
 
-fn replace_manifest(store: &dyn Store, mut next: impl FnMut(Option<Manifest>) -> Result<Manifest>) -> Result<Manifest> {
+fn replace_manifest(
+    store: &dyn Store,
+    mut next: impl FnMut(Option<Manifest>) -> Result<Manifest, ManifestError>,
+) -> Result<Manifest, ManifestError> {
     for _ in 0..EDITS_MAX {
         let (manifest, version) = fetch_manifest(store)?;
         let manifest = next(manifest)?;
@@ -85,22 +100,16 @@ fn replace_manifest(store: &dyn Store, mut next: impl FnMut(Option<Manifest>) ->
             return Ok(manifest);
         }
     }
-    Err("the members have changed the manifest during every attempt to write it; try again".to_owned())
-}
-
-fn require(manifest: Option<Manifest>) -> Result<Manifest> {
-    manifest.ok_or_else(|| {
-        "the archive has no valid manifest. Check the URL, that the members run a version after 0.2.0, and their logs".to_owned()
-    })
+    Err(ManifestError::Contended)
 }
 
 /// A corrupt manifest has only a version.
-pub(crate) fn fetch_manifest(store: &dyn Store) -> Result<(Option<Manifest>, Option<Version>)> {
+pub(crate) fn fetch_manifest(store: &dyn Store) -> Result<(Option<Manifest>, Option<Version>), StoreError> {
     let Some((object, version)) = store.get_versioned(Manifest::NAME)? else { return Ok((None, None)) };
     Ok((decode_manifest(&object)?, Some(version)))
 }
 
-fn contained_manifest(store: &dyn Store, stored: Option<&Manifest>, listing: &Listing) -> Result<Option<Manifest>> {
+fn contained_manifest(store: &dyn Store, stored: Option<&Manifest>, listing: &Listing) -> Result<Option<Manifest>, StoreError> {
     Manifest::from_segments(stored, listing, |name| match read_segment(store, name) {
         Ok(segment) => Ok(segment.manifest.map(|manifest| *manifest)),
         Err(ReadError::Damaged(_)) => Ok(None),
@@ -108,7 +117,7 @@ fn contained_manifest(store: &dyn Store, stored: Option<&Manifest>, listing: &Li
     })
 }
 
-pub(crate) fn list(store: &dyn Store) -> Result<Listing> {
-    let dirs: Result<Vec<Vec<String>>> = Listing::DIRS.iter().map(|dir| store.list(dir)).collect();
+pub(crate) fn list(store: &dyn Store) -> Result<Listing, StoreError> {
+    let dirs: Result<Vec<Vec<String>>, StoreError> = Listing::DIRS.iter().map(|dir| store.list(dir)).collect();
     Ok(Listing::new(dirs?.iter().flatten()))
 }

@@ -13,7 +13,7 @@
 //!   A first entry at position zero holds the manifest. Version 0.3.0 skips it, like any entry before its base snapshot.
 //! ```
 
-use crate::Store;
+use crate::{Store, StoreError};
 use archivist::{Manifest, Mark, Moment, Segment, SegmentName, StateHash};
 use bytes::{Buf, BufMut, Bytes};
 use consensus::{Entry, EntryKind, Position};
@@ -24,13 +24,26 @@ const LEGACY_MAGIC: &[u8; 8] = b"QUORBKP1";
 const COMPRESSION_RATIO_MAX: usize = 22;
 
 /// Why an object could not be read.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 pub(crate) enum ReadError {
     /// The archive may be intact.
-    #[error("{0}")]
-    Unavailable(String),
-    #[error("{0}")]
-    Damaged(String),
+    Unavailable(StoreError),
+    Damaged(Damage),
+}
+
+/// A defect in the contents of the archive.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Damage {
+    #[error("{name} is missing")]
+    Missing { name: String },
+    #[error("{name} is malformed")]
+    Malformed { name: String },
+    #[error("{name} is corrupt: checksum mismatch")]
+    ChecksumMismatch { name: String },
+    #[error("replaying {name} gives {found}, but the cluster had {recorded}")]
+    PointMismatch { name: String, found: String, recorded: String },
+    #[error("the state at {point} has the hash {found}, but the cluster recorded {recorded}")]
+    HashMismatch { point: String, found: u64, recorded: u64 },
 }
 
 pub(crate) fn encode_object(name: &str, payload: &[u8]) -> Bytes {
@@ -47,16 +60,18 @@ pub(crate) fn encode_object(name: &str, payload: &[u8]) -> Bytes {
 /// Reads an object, and returns its verified payload.
 pub(crate) fn read_payload(store: &dyn Store, name: &str) -> Result<Bytes, ReadError> {
     let object = store.get(name).map_err(ReadError::Unavailable)?;
-    decode_object(name, &object.ok_or_else(|| ReadError::Damaged(format!("{name} is missing")))?)
+    decode_object(name, &object.ok_or_else(|| ReadError::Damaged(Damage::Missing { name: name.to_owned() }))?)
 }
 
 fn decode_object(name: &str, object: &Bytes) -> Result<Bytes, ReadError> {
     let body = object.split_last_chunk().filter(|(body, stored)| u32::from_le_bytes(**stored) == checksum(name, body));
     match body.and_then(|(body, _)| body.split_first_chunk()) {
         Some((LEGACY_MAGIC, payload)) => Ok(object.slice_ref(payload)),
-        Some((MAGIC, compressed)) => decompress(compressed).ok_or_else(|| ReadError::Damaged(format!("{name} is malformed"))),
-        Some(_) => Err(ReadError::Unavailable(format!("{name} has an unknown format; use a later version of Quorate"))),
-        None => Err(ReadError::Damaged(format!("{name} is corrupt: checksum mismatch"))),
+        Some((MAGIC, compressed)) => {
+            decompress(compressed).ok_or_else(|| ReadError::Damaged(Damage::Malformed { name: name.to_owned() }))
+        }
+        Some(_) => Err(ReadError::Unavailable(StoreError::UnknownFormat(name.to_owned()))),
+        None => Err(ReadError::Damaged(Damage::ChecksumMismatch { name: name.to_owned() })),
     }
 }
 
@@ -78,7 +93,7 @@ fn manifest_json(manifest: &Manifest) -> Vec<u8> {
 }
 
 /// Returns `None` if the manifest is corrupt.
-pub(crate) fn decode_manifest(object: &Bytes) -> crate::Result<Option<Manifest>> {
+pub(crate) fn decode_manifest(object: &Bytes) -> Result<Option<Manifest>, StoreError> {
     match decode_object(Manifest::NAME, object) {
         Ok(payload) => Ok(serde_json::from_slice(&payload).ok()),
         Err(ReadError::Damaged(_)) => Ok(None),
@@ -123,7 +138,7 @@ pub(crate) fn read_segment(store: &dyn Store, name: &SegmentName) -> Result<Segm
 }
 
 pub(crate) fn decode_segment(name: &SegmentName, payload: Bytes) -> Result<Segment, ReadError> {
-    parse_segment(payload).ok_or_else(|| ReadError::Damaged(format!("{name} is malformed")))
+    parse_segment(payload).ok_or_else(|| ReadError::Damaged(Damage::Malformed { name: name.to_string() }))
 }
 
 fn parse_segment(mut bytes: Bytes) -> Option<Segment> {

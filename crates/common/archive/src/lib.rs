@@ -26,13 +26,14 @@ mod tests;
 mod upload;
 
 pub use archivist::{Catalog, LogLookup, Manifest, Moment, Origin, Product, Range, StateHash};
-pub use contents::{Contents, edit_manifest, offer, read_manifest};
+pub use contents::{Contents, ManifestError, edit_manifest, offer, read_manifest};
+pub use format::Damage;
 pub use owner::{Owner, find_owner};
-pub use prune::{probe, prune, read_retention};
-pub use replay::{Loader, Machine, Restored, Target, VerifiedRange, restore, verify};
-pub use settings::{BackupSettings, format_duration, parse_duration};
-pub use store::{Location, Store, Version};
+pub use prune::{PruneError, probe, prune, read_retention};
+pub use replay::{Loader, Machine, RestoreError, Restored, Target, VerifiedRange, restore, verify};
+pub use settings::{BackupSettings, SettingsError, format_duration, parse_duration};
+pub use store::{Location, LocationError, Store, StoreError, Version};
 pub use upload::{Backup, BackupGuard, BaseSnapshot, MemberDirs, Recorder, Source, needed_from_file};
 
-/// Errors are only displayed. They contain no credentials.
-pub type Result<T> = std::result::Result<T, String>;
+/// An error of a product's [`Source`], [`Loader`] or [`Machine`]. Its message must be complete: its sources are not shown.
+pub type ProductError = Box<dyn std::error::Error + Send + Sync>;

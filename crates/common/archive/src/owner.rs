@@ -2,7 +2,7 @@
 
 use crate::contents::fetch_manifest;
 use crate::upload::hash_address;
-use crate::{Location, Product, Result};
+use crate::{Location, Product, StoreError};
 use consensus::Position;
 use identity::History;
 use std::collections::BTreeSet;
@@ -34,14 +34,16 @@ pub async fn find_owner(location: &Location, product: Product) -> Option<Owner> 
     // Not on the runtime's threads, whose shutdown may wait for a mount that hangs.
     let _ = std::thread::Builder::new().name("backup-owner".to_owned()).spawn(move || drop(sender.send(read(&owned, product))));
 
-    let result = tokio::time::timeout(TIMEOUT, receiver).await.ok().and_then(std::result::Result::ok);
-    result.unwrap_or_else(|| Err("no response".to_owned())).unwrap_or_else(|error| {
-        warn!("starting without data, although the backup archive {location} could not be checked for earlier data: {error}");
-        None
-    })
+    let error = match tokio::time::timeout(TIMEOUT, receiver).await {
+        Ok(Ok(Ok(owner))) => return owner,
+        Ok(Ok(Err(error))) => error.to_string(),
+        Ok(Err(_)) | Err(_) => "no response".to_owned(),
+    };
+    warn!("starting without data, although the backup archive {location} could not be checked for earlier data: {error}");
+    None
 }
 
-fn read(location: &Location, product: Product) -> Result<Option<Owner>> {
+fn read(location: &Location, product: Product) -> Result<Option<Owner>, StoreError> {
     if matches!(location, Location::Directory(root) if !root.exists()) {
         return Ok(None);
     }

@@ -1,22 +1,25 @@
 //! Rebuilds a state from a base snapshot and the segments after it.
 
+mod error;
 mod nearest;
 mod target;
 
+pub use error::RestoreError;
 pub use target::Target;
 
-use crate::format::{ReadError, decode_segment, read_segment};
+use crate::format::{decode_segment, read_segment};
 use crate::prefetch::prefetch;
-use crate::{Result, Store};
+use crate::{Damage, ProductError, Store};
 use archivist::{BaseName, Catalog, Moment, Product, Segment, SegmentName, StateHash};
 use bytes::Bytes;
 use consensus::{Entry, Position};
+use error::ReplayError;
 use nearest::{Point, nearest};
 use target::Stop;
 
 /// A product's state machine.
 pub trait Machine {
-    fn apply(&mut self, entry: &Entry) -> Result<()>;
+    fn apply(&mut self, entry: &Entry) -> Result<(), ProductError>;
 
     /// The revision or the zxid.
     fn point(&self) -> u64;
@@ -27,14 +30,14 @@ pub trait Machine {
     }
 
     /// Computes the hash if the machine is in the state to which `recorded` belongs.
-    fn hash_like(&mut self, recorded: &StateHash) -> Result<Option<u64>>;
+    fn hash_like(&mut self, recorded: &StateHash) -> Result<Option<u64>, ProductError>;
 }
 
 /// Builds a product's state machine from a snapshot.
 pub trait Loader {
     type Machine: Machine;
 
-    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Self::Machine>;
+    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<Self::Machine, ProductError>;
 }
 
 pub struct Restored<M> {
@@ -60,11 +63,16 @@ pub struct VerifiedRange {
     pub first: Moment,
     pub last: Moment,
     /// The point at which the state's hash equals the recorded one. `None` if no hash was recorded in this range.
-    pub result: Result<Option<u64>>,
+    pub result: Result<Option<u64>, Damage>,
 }
 
 /// Restores exactly the requested state. The error names the nearest states that can be restored.
-pub fn restore<L: Loader>(store: &dyn Store, catalog: &Catalog, target: Target, loader: &mut L) -> Result<Restored<L::Machine>> {
+pub fn restore<L: Loader>(
+    store: &dyn Store,
+    catalog: &Catalog,
+    target: Target,
+    loader: &mut L,
+) -> Result<Restored<L::Machine>, RestoreError> {
     let (run, stop) = target.resolve::<L::Machine>(store, catalog)?;
     let mut bases: Vec<&BaseName> = run.bases.iter().filter(|base| stop.admits(base)).collect();
     // A later base snapshot of the same revision may have other leases or users than the write of that revision saw.
@@ -77,11 +85,11 @@ pub fn restore<L: Loader>(store: &dyn Store, catalog: &Catalog, target: Target, 
     while let Some(base) = bases.pop() {
         let mut replay = match Replay::load(store, catalog, timeline, base, loader) {
             Ok(replay) => replay,
-            Err(ReadError::Damaged(error)) => {
+            Err(ReplayError::Damaged(error)) => {
                 damage.push(error);
                 continue;
             }
-            Err(ReadError::Unavailable(error)) => return Err(error),
+            Err(ReplayError::Fatal(error)) => return Err(error),
         };
 
         match replay.run(run.after(base), stop) {
@@ -92,25 +100,26 @@ pub fn restore<L: Loader>(store: &dyn Store, catalog: &Catalog, target: Target, 
                 let highest_point = catalog.highest_point().max(moment.point);
                 return Ok(Restored { machine: replay.machine, moment, timeline, highest_point, warnings });
             }
-            Err(ReadError::Damaged(error)) if bases.iter().any(|base| is_exact(base)) => {
+            Err(ReplayError::Damaged(error)) if bases.iter().any(|base| is_exact(base)) => {
                 bases.retain(|base| is_exact(base));
                 damage.push(error);
             }
-            Err(ReadError::Damaged(error)) => {
+            Err(ReplayError::Damaged(error)) => {
                 let next = run.bases.iter().find(|later| later.position > replay.applied).map(|later| later.moment);
-                return Err(error + &nearest(catalog, [replay.moment()].into_iter().chain(next).map(on_timeline)));
+                let nearest = nearest(catalog, [replay.moment()].into_iter().chain(next).map(on_timeline));
+                return Err(RestoreError::Damaged { damage: vec![error], nearest });
             }
-            Err(ReadError::Unavailable(error)) => return Err(error),
+            Err(ReplayError::Fatal(error)) => return Err(error),
         }
     }
 
     let before = catalog.ranges().into_iter().take_while(|range| Some(*range) != run.range()).last();
     let after = run.bases.iter().find(|base| !stop.admits(base)).map(|base| on_timeline(base.moment));
-    Err(damage.join("; ") + &nearest(catalog, before.iter().map(Point::last_of).chain(after)))
+    Err(RestoreError::Damaged { damage, nearest: nearest(catalog, before.iter().map(Point::last_of).chain(after)) })
 }
 
 /// Replays the whole archive. Fails only if it cannot be read.
-pub fn verify<L: Loader>(store: &dyn Store, catalog: &Catalog, loader: &mut L) -> Result<Vec<VerifiedRange>> {
+pub fn verify<L: Loader>(store: &dyn Store, catalog: &Catalog, loader: &mut L) -> Result<Vec<VerifiedRange>, RestoreError> {
     let mut ranges = Vec::new();
     for run in catalog.runs() {
         for (number, base) in run.bases.iter().enumerate() {
@@ -122,8 +131,8 @@ pub fn verify<L: Loader>(store: &dyn Store, catalog: &Catalog, loader: &mut L) -
 
             let result = match verify_range(store, catalog, run.timeline, base, segments, loader) {
                 Ok(matched) => Ok(matched),
-                Err(ReadError::Damaged(error)) => Err(error),
-                Err(ReadError::Unavailable(error)) => return Err(error),
+                Err(ReplayError::Damaged(error)) => Err(error),
+                Err(ReplayError::Fatal(error)) => return Err(error),
             };
             ranges.push(VerifiedRange { timeline: run.timeline, first: base.moment, last, result });
         }
@@ -139,17 +148,18 @@ fn verify_range<L: Loader>(
     base: &BaseName,
     segments: &[SegmentName],
     loader: &mut L,
-) -> Replayed<Option<u64>> {
+) -> Result<Option<u64>, ReplayError> {
     let with_hash = segments.iter().rfind(|segment| segment.has_hash);
     let hash = with_hash.map(|name| read_segment(store, name)).transpose()?.and_then(|segment| segment.hash);
     let mut replay = Replay::load(store, catalog, timeline, base, loader)?;
     replay.unchecked_hash = hash;
     replay.check_hash()?;
     replay.run(segments, Stop::End)?;
-    Ok(hash.filter(|_| replay.unchecked_hash.is_none()).map(|hash| hash.point))
+    if replay.unchecked_hash.is_some() {
+        return Ok(None);
+    }
+    Ok(hash.map(|hash| hash.point))
 }
-
-type Replayed<T> = std::result::Result<T, ReadError>;
 
 struct Replay<'a, M> {
     store: &'a dyn Store,
@@ -169,13 +179,15 @@ impl<'a, M: Machine> Replay<'a, M> {
         timeline: u64,
         base: &BaseName,
         loader: &mut impl Loader<Machine = M>,
-    ) -> Replayed<Self> {
+    ) -> Result<Self, ReplayError> {
         let mut failure = None;
         let loaded = prefetch(store, catalog.parts_of(base), |parts| {
             loader.load(&mut parts.map_while(|part| part.map_err(|error| failure = Some(error)).ok()))
         });
-        failure.map_or(Ok(()), Err)?;
-        let machine = loaded.map_err(|error| ReadError::Unavailable(format!("cannot load {base}: {error}")))?;
+        if let Some(error) = failure {
+            return Err(ReplayError::from(error));
+        }
+        let machine = loaded.map_err(|error| ReplayError::Fatal(RestoreError::Load { base: base.to_string(), error }))?;
         let (product, applied, time_ms) = (catalog.product(), base.position, base.moment.time_ms);
         Ok(Replay { store, product, timeline, machine, applied, time_ms, unchecked_hash: None })
     }
@@ -184,7 +196,7 @@ impl<'a, M: Machine> Replay<'a, M> {
         Moment { time_ms: self.time_ms, point: self.machine.point() }
     }
 
-    fn run(&mut self, segments: &[SegmentName], stop: Stop) -> Replayed<()> {
+    fn run(&mut self, segments: &[SegmentName], stop: Stop) -> Result<(), ReplayError> {
         prefetch(self.store, segments, |payloads| {
             for name in segments {
                 if self.has_reached(stop) {
@@ -208,7 +220,7 @@ impl<'a, M: Machine> Replay<'a, M> {
     }
 
     /// Returns false instead of passing the stop.
-    fn apply_segment(&mut self, name: &SegmentName, segment: &Segment, stop: Stop) -> Replayed<bool> {
+    fn apply_segment(&mut self, name: &SegmentName, segment: &Segment, stop: Stop) -> Result<bool, ReplayError> {
         let mut marks = segment.marks.iter().peekable();
         for entry in &segment.entries {
             while marks.next_if(|mark| mark.position < entry.position).is_some() {}
@@ -223,7 +235,7 @@ impl<'a, M: Machine> Replay<'a, M> {
             self.time_ms = M::time_ms(entry).or(mark.map(|mark| mark.moment.time_ms)).unwrap_or(self.time_ms);
             if let Some(mark) = mark.filter(|mark| mark.position == self.applied && self.contradicts(mark.moment.point)) {
                 let [found, recorded] = [self.machine.point(), mark.moment.point].map(|point| self.product.point(point));
-                return Err(ReadError::Damaged(format!("replaying {name} gives {found}, but the cluster had {recorded}")));
+                return Err(ReplayError::Damaged(Damage::PointMismatch { name: name.to_string(), found, recorded }));
             }
         }
         Ok(true)
@@ -235,7 +247,7 @@ impl<'a, M: Machine> Replay<'a, M> {
     }
 
     /// Returns false instead of passing the stop.
-    fn apply(&mut self, entry: &Entry, stop: Stop) -> Replayed<bool> {
+    fn apply(&mut self, entry: &Entry, stop: Stop) -> Result<bool, ReplayError> {
         if self.has_reached(stop) || matches!(stop, Stop::Position(position) if entry.position > position) {
             return Ok(false);
         }
@@ -246,29 +258,32 @@ impl<'a, M: Machine> Replay<'a, M> {
                 return Ok(false);
             }
             if is_passed {
-                return Err(ReadError::Unavailable(format!(
-                    "no transaction has zxid {point:#x}. The nearest restorable points are zxid {:#x} and zxid {:#x} on timeline {}",
-                    self.machine.point(),
-                    entry.position.zxid(),
-                    self.timeline
-                )));
+                return Err(ReplayError::Fatal(RestoreError::UnknownZxid {
+                    zxid: point,
+                    before: self.machine.point(),
+                    after: entry.position.zxid(),
+                    timeline: self.timeline,
+                }));
             }
         }
 
         let applied = self.machine.apply(entry);
-        applied.map_err(|error| ReadError::Unavailable(format!("cannot replay entry {}: {error}", entry.position)))?;
+        applied.map_err(|error| ReplayError::Fatal(RestoreError::Apply { position: entry.position, error }))?;
         self.applied = entry.position;
         self.check_hash().map(|()| true)
     }
 
-    fn check_hash(&mut self) -> Replayed<()> {
+    fn check_hash(&mut self) -> Result<(), ReplayError> {
         let Some(recorded) = self.unchecked_hash.filter(|hash| hash.point == self.machine.point()) else { return Ok(()) };
-        let Some(value) = self.machine.hash_like(&recorded).map_err(ReadError::Unavailable)? else { return Ok(()) };
+        let Some(value) = self.machine.hash_like(&recorded).map_err(|error| ReplayError::Fatal(RestoreError::Hash(error)))?
+        else {
+            return Ok(());
+        };
         self.unchecked_hash = None;
         if value == recorded.value {
             return Ok(());
         }
         let point = self.product.point(recorded.point);
-        Err(ReadError::Damaged(format!("the state at {point} has the hash {value}, but the cluster recorded {}", recorded.value)))
+        Err(ReplayError::Damaged(Damage::HashMismatch { point, found: value, recorded: recorded.value }))
     }
 }

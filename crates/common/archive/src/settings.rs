@@ -1,6 +1,6 @@
 //! The settings of a member's backup.
 
-use crate::{Location, Result};
+use crate::{Location, LocationError};
 use jiff::{Span, SpanRelativeTo, SpanRound, Unit};
 use std::fmt;
 use std::time::Duration;
@@ -14,15 +14,27 @@ pub struct BackupSettings {
     pub retention: Duration,
 }
 
+/// An invalid setting. The variants have the product's names for the settings.
+#[derive(Debug, thiserror::Error)]
+pub enum SettingsError {
+    #[error("invalid {name} {text:?}: expected a duration {limits}")]
+    Duration { name: String, text: String, limits: &'static str },
+    #[error("invalid {name}: {error}")]
+    Location { name: String, error: LocationError },
+    #[error("{interval} and {retention} have no effect without {url}: set it, or remove them")]
+    NoUrl { url: String, interval: String, retention: String },
+}
+
 impl BackupSettings {
     pub const INTERVAL_DEFAULT: &str = "10s";
     pub const RETENTION_DEFAULT: &str = "7d";
 
     /// Parses the values of a product's settings, each with its name. An empty URL turns the backup off.
-    pub fn parse([url, interval, retention]: [(&str, &str); 3]) -> Result<Option<BackupSettings>> {
-        let duration = |(name, text): (&str, &str), min: Duration, max: Duration, limits: &str| match parse_duration(text) {
+    pub fn parse([url, interval, retention]: [(&str, &str); 3]) -> Result<Option<BackupSettings>, SettingsError> {
+        let duration = |(name, text): (&str, &str), min: Duration, max: Duration, limits: &'static str| match parse_duration(text)
+        {
             Some(duration) if (min..=max).contains(&duration) => Ok(duration),
-            _ => Err(format!("invalid {name} {text:?}: expected a duration {limits}")),
+            _ => Err(SettingsError::Duration { name: name.to_owned(), text: text.to_owned(), limits }),
         };
         let settings = (
             duration(interval, Duration::from_millis(100), Duration::from_secs(3600), "from 100ms to 1h, such as 10s")?,
@@ -30,10 +42,16 @@ impl BackupSettings {
         );
         if url.1.is_empty() {
             let is_tuned = (interval.1, retention.1) != (Self::INTERVAL_DEFAULT, Self::RETENTION_DEFAULT);
-            let error = format!("{} and {} have no effect without {}: set it, or remove them", interval.0, retention.0, url.0);
-            return if is_tuned { Err(error) } else { Ok(None) };
+            if is_tuned {
+                return Err(SettingsError::NoUrl {
+                    url: url.0.to_owned(),
+                    interval: interval.0.to_owned(),
+                    retention: retention.0.to_owned(),
+                });
+            }
+            return Ok(None);
         }
-        let location = Location::parse(url.1).map_err(|error| format!("invalid {}: {error}", url.0))?;
+        let location = Location::parse(url.1).map_err(|error| SettingsError::Location { name: url.0.to_owned(), error })?;
         Ok(Some(BackupSettings { location, interval: settings.0, retention: settings.1 }))
     }
 
@@ -67,7 +85,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    fn parse(url: &str, interval: &str, retention: &str) -> Result<Option<BackupSettings>> {
+    fn parse(url: &str, interval: &str, retention: &str) -> Result<Option<BackupSettings>, SettingsError> {
         BackupSettings::parse([("url", url), ("interval", interval), ("retention", retention)])
     }
 
@@ -82,11 +100,11 @@ mod tests {
 
     #[test]
     fn settings_are_validated_and_never_ignored() {
-        assert_eq!(parse("", "10s", "7d"), Ok(None));
+        assert_eq!(parse("", "10s", "7d").unwrap(), None);
         let settings = parse("/backup", "1m30s", "2 days").unwrap().unwrap();
         assert_eq!((settings.interval.as_secs(), settings.retention.as_secs()), (90, 2 * 86_400));
         assert_eq!(settings.to_string(), "/backup, interval 1m 30s, retention 2d");
-        assert!(parse("", "5s", "7d").unwrap_err().contains("no effect without url"));
+        assert!(parse("", "5s", "7d").unwrap_err().to_string().contains("no effect without url"));
         for (interval, retention) in [("10", "7d"), ("0s", "7d"), ("10s", "-1h"), ("10s", "1 month"), ("2h", "7d")] {
             assert!(parse("/backup", interval, retention).is_err(), "{interval} {retention}");
         }

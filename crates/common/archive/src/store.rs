@@ -7,6 +7,7 @@ mod connector;
 mod directory;
 mod endpoints;
 mod environment;
+mod error;
 mod failure;
 mod http;
 mod profile;
@@ -17,7 +18,8 @@ mod s3;
 mod signing;
 mod variables;
 
-use crate::Result;
+pub use error::{LocationError, StoreError};
+
 use bytes::Bytes;
 use retry::Retries;
 use std::fmt;
@@ -33,26 +35,26 @@ pub struct Version(pub String);
 /// Whole objects by name. Every call may block, and calls from several threads run in parallel.
 pub trait Store: Send + Sync {
     /// Writes an object durably. It appears completely or not at all. In a directory, an empty object needs no free space.
-    fn put(&self, name: &str, contents: Bytes) -> Result<()>;
+    fn put(&self, name: &str, contents: Bytes) -> Result<(), StoreError>;
 
     /// Writes if the object still has the version `expected`, or does not exist if that is `None`. Returns `None` on a conflict,
     /// which may be with this call's own write if a response was lost. Not every store compares and writes atomically.
-    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>>;
+    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>, StoreError>;
 
-    fn get(&self, name: &str) -> Result<Option<Bytes>>;
+    fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError>;
 
     /// Fails unless the object can be read now. An object in cold storage is listed, but cannot be read.
-    fn check_readable(&self, name: &str) -> Result<()> {
-        self.get(name)?.map(drop).ok_or_else(|| format!("{name} is missing"))
+    fn check_readable(&self, name: &str) -> Result<(), StoreError> {
+        self.get(name)?.map(drop).ok_or_else(|| StoreError::Missing(name.to_owned()))
     }
 
-    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>>;
+    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>, StoreError>;
 
     /// Lists the objects below a top-level directory, in any order.
-    fn list(&self, dir: &str) -> Result<Vec<String>>;
+    fn list(&self, dir: &str) -> Result<Vec<String>, StoreError>;
 
     /// Succeeds if the object does not exist.
-    fn delete(&self, name: &str) -> Result<()>;
+    fn delete(&self, name: &str) -> Result<(), StoreError>;
 
     /// Bounds of the archive's own clock now, in milliseconds since the Unix epoch, if known. Sends no S3 request.
     fn clock_ms(&self) -> Option<RangeInclusive<u64>>;
@@ -65,45 +67,42 @@ pub enum Location {
 }
 
 impl Location {
-    /// Parses a path, a `file://` URL or an `s3://` URL. The error omits the text, which may contain credentials.
-    pub fn parse(text: &str) -> Result<Location> {
-        const EXPECTED: &str = "expected a directory, file:///DIRECTORY or s3://BUCKET/PREFIX";
+    /// Parses a path, a `file://` URL or an `s3://` URL.
+    pub fn parse(text: &str) -> Result<Location, LocationError> {
         let Some((scheme, rest)) = text.split_once("://") else {
             let is_mistyped =
                 text.is_empty() || ["s3:", "file:"].iter().any(|scheme| text.to_ascii_lowercase().starts_with(scheme));
-            return if is_mistyped { Err(EXPECTED.to_owned()) } else { Location::directory(text) };
+            return if is_mistyped { Err(LocationError::Syntax) } else { Location::directory(text) };
         };
         match scheme.to_ascii_lowercase().as_str() {
             "file" if rest.starts_with('/') => {
-                Location::directory(&percent_encoding::percent_decode_str(rest).decode_utf8().map_err(|_| EXPECTED)?)
+                Location::directory(&percent_encoding::percent_decode_str(rest).decode_utf8().map_err(|_| LocationError::Syntax)?)
             }
-            "s3" if rest.contains(['@', '?']) => Err("an S3 URL takes no credentials or options; set AWS_ACCESS_KEY_ID, \
-                 AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL in the environment"
-                .to_owned()),
+            "s3" if rest.contains(['@', '?']) => Err(LocationError::Credentials),
             "s3" => {
                 let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
                 if bucket.is_empty() || !bucket.chars().all(|it| it.is_ascii_alphanumeric() || "-._".contains(it)) {
-                    return Err("expected s3://BUCKET/PREFIX; set AWS_ENDPOINT_URL for a server other than AWS".to_owned());
+                    return Err(LocationError::Bucket);
                 }
                 Ok(Location::S3 { bucket: bucket.to_owned(), prefix: s3::parse_prefix(prefix)? })
             }
-            "http" | "https" => Err(format!("{EXPECTED}; the address of an S3 server belongs in AWS_ENDPOINT_URL")),
-            _ => Err(EXPECTED.to_owned()),
+            "http" | "https" => Err(LocationError::HttpUrl),
+            _ => Err(LocationError::Syntax),
         }
     }
 
-    fn directory(path: &str) -> Result<Location> {
-        std::path::absolute(path).map(Location::Directory).map_err(|error| error.to_string())
+    fn directory(path: &str) -> Result<Location, LocationError> {
+        std::path::absolute(path).map(Location::Directory).map_err(LocationError::Path)
     }
 
     /// Opens an existing archive for a command, which retries transient errors for about two minutes. Prints any warnings.
-    pub fn open(&self) -> Result<Arc<dyn Store>> {
+    pub fn open(&self) -> Result<Arc<dyn Store>, StoreError> {
         self.open_with(false, &[], Retries::COMMAND, |warning| cli::text::print_error(format_args!("warning: {warning}")))
     }
 
     /// A missing directory is created only if `is_new`: it may be a mount that has failed. The archive leaves space for the
     /// member's directories if it shares a file system with one.
-    pub(crate) fn open_for_member(&self, is_new: bool, member_dirs: &[PathBuf]) -> Result<Arc<dyn Store>> {
+    pub(crate) fn open_for_member(&self, is_new: bool, member_dirs: &[PathBuf]) -> Result<Arc<dyn Store>, StoreError> {
         self.open_with(is_new, member_dirs, Retries::MEMBER, |warning| tracing::warn!("in the backup's S3 settings, {warning}"))
     }
 
@@ -117,7 +116,13 @@ impl Location {
         warnings
     }
 
-    fn open_with(&self, is_new: bool, member_dirs: &[PathBuf], retries: Retries, warn: fn(&str)) -> Result<Arc<dyn Store>> {
+    fn open_with(
+        &self,
+        is_new: bool,
+        member_dirs: &[PathBuf],
+        retries: Retries,
+        warn: fn(&str),
+    ) -> Result<Arc<dyn Store>, StoreError> {
         Ok(match self {
             Location::Directory(root) => Arc::new(directory::Directory::open(root, is_new, member_dirs)?),
             Location::S3 { bucket, prefix } => Arc::new(s3::Bucket::open(bucket, prefix, retries, warn)?),
@@ -157,7 +162,7 @@ mod tests {
             "s3://h:9000/secret",
             "s3://b/../secret",
         ] {
-            assert!(!Location::parse(text).unwrap_err().contains("secret"), "{text}");
+            assert!(!Location::parse(text).unwrap_err().to_string().contains("secret"), "{text}");
         }
     }
 }

@@ -64,7 +64,7 @@ impl Source for FakeSource {
         Some(Position::new(1, self.log.lock().unwrap().len() as u64))
     }
 
-    fn find(&self, position: Position) -> Result<LogLookup> {
+    fn find(&self, position: Position) -> Result<LogLookup, ProductError> {
         let log = self.log.lock().unwrap();
         Ok(match position.index.cmp(&self.base.load(SeqCst)) {
             std::cmp::Ordering::Less => LogLookup::Compacted,
@@ -75,7 +75,7 @@ impl Source for FakeSource {
     }
 
     /// Returns few entries, so that segments end between marks.
-    fn read(&self, after: Position, last: Position, _: usize) -> Result<Vec<Entry>> {
+    fn read(&self, after: Position, last: Position, _: usize) -> Result<Vec<Entry>, ProductError> {
         let log = self.log.lock().unwrap();
         Ok((after.index + 1..=last.index)
             .filter(|_| after.index >= self.base.load(SeqCst))
@@ -84,7 +84,7 @@ impl Source for FakeSource {
             .collect())
     }
 
-    fn snapshot(&self) -> Result<BaseSnapshot> {
+    fn snapshot(&self) -> Result<BaseSnapshot, ProductError> {
         let log = self.log.lock().unwrap().clone();
         Ok(BaseSnapshot {
             position: Position::new(1, log.len() as u64),
@@ -100,7 +100,7 @@ impl Source for FakeSource {
 }
 
 impl Machine for State {
-    fn apply(&mut self, entry: &Entry) -> Result<()> {
+    fn apply(&mut self, entry: &Entry) -> Result<(), ProductError> {
         self.0.extend(&entry.data);
         Ok(())
     }
@@ -109,7 +109,7 @@ impl Machine for State {
         self.0.len() as u64
     }
 
-    fn hash_like(&mut self, _: &StateHash) -> Result<Option<u64>> {
+    fn hash_like(&mut self, _: &StateHash) -> Result<Option<u64>, ProductError> {
         Ok(Some(crc32c::crc32c(&self.0).into()))
     }
 }
@@ -120,7 +120,7 @@ struct StateLoader(u8);
 impl Loader for StateLoader {
     type Machine = State;
 
-    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<State> {
+    fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<State, ProductError> {
         let mut state: Vec<u8> = chunks.flatten().collect();
         *state.first_mut().ok_or("empty snapshot")? ^= self.0;
         Ok(State(state))
@@ -187,13 +187,14 @@ impl Cluster {
         wait("another base snapshot", || self.catalog().unwrap().runs()[0].bases.len() == 2);
     }
 
-    fn restore(&self, target: Target) -> Result<u64> {
-        let State(state) = restore(&*self.store(), &self.catalog().unwrap(), target, &mut StateLoader(0))?.machine;
+    fn restore(&self, target: Target) -> Result<u64, String> {
+        let restored = restore(&*self.store(), &self.catalog().unwrap(), target, &mut StateLoader(0));
+        let State(state) = restored.map_err(|error| error.to_string())?.machine;
         assert_eq!(state, self.log.lock().unwrap()[..state.len()].concat());
         Ok(state.len() as u64)
     }
 
-    fn verify(&self, corruption: u8) -> Vec<Result<Option<u64>>> {
+    fn verify(&self, corruption: u8) -> Vec<Result<Option<u64>, Damage>> {
         let ranges = verify(&*self.store(), &self.catalog().unwrap(), &mut StateLoader(corruption)).unwrap();
         ranges.into_iter().map(|range| range.result).collect()
     }
@@ -245,7 +246,7 @@ fn members_take_turns_without_a_gap() {
         assert_eq!(cluster.restore(Target::Point(revision)), Ok(revision));
     }
     wait("a hash is recorded", || cluster.verify(0).last() == Some(&Ok(Some(cluster.revision()))));
-    assert!(cluster.verify(1).last().unwrap().as_ref().unwrap_err().contains("but the cluster recorded"));
+    assert!(cluster.verify(1).last().unwrap().as_ref().unwrap_err().to_string().contains("but the cluster recorded"));
     let error = cluster.restore(Target::Point(1000)).unwrap_err();
     assert!(error.contains(&format!("nearest restorable point is revision {} at", cluster.revision())), "{error}");
 }
@@ -412,7 +413,7 @@ fn prune_keeps_the_base_snapshot_that_replaces_a_lost_one() {
     cluster.members.clear();
     fs::remove_file(&cluster.objects(BASE_DIR)[1]).unwrap();
 
-    assert!(prune(&*cluster.store(), 0).unwrap_err().contains("latest restorable point"));
+    assert!(prune(&*cluster.store(), 0).unwrap_err().to_string().contains("latest restorable point"));
     assert_eq!(cluster.restore(Target::Latest), Ok(21));
 }
 
@@ -422,33 +423,41 @@ fn prune_deletes_before_it_writes_to_a_full_archive() {
     struct Full(Arc<dyn Store>, AtomicU64);
 
     impl Full {
-        fn check(&self, contents: &Bytes) -> Result<()> {
-            if contents.is_empty() || self.1.load(SeqCst) > 0 { Ok(()) } else { Err("full".to_owned()) }
+        fn check(&self, contents: &Bytes) -> Result<(), StoreError> {
+            if contents.is_empty() || self.1.load(SeqCst) > 0 {
+                Ok(())
+            } else {
+                Err(StoreError::Directory {
+                    action: "write to",
+                    path: PathBuf::new(),
+                    error: std::io::ErrorKind::StorageFull.into(),
+                })
+            }
         }
     }
 
     impl Store for Full {
-        fn put(&self, name: &str, contents: Bytes) -> Result<()> {
+        fn put(&self, name: &str, contents: Bytes) -> Result<(), StoreError> {
             self.check(&contents).and_then(|()| self.0.put(name, contents))
         }
 
-        fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>> {
+        fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>, StoreError> {
             self.check(&contents).and_then(|()| self.0.put_if(name, contents, expected))
         }
 
-        fn get(&self, name: &str) -> Result<Option<Bytes>> {
+        fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
             self.0.get(name)
         }
 
-        fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>> {
+        fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>, StoreError> {
             self.0.get_versioned(name)
         }
 
-        fn list(&self, dir: &str) -> Result<Vec<String>> {
+        fn list(&self, dir: &str) -> Result<Vec<String>, StoreError> {
             self.0.list(dir)
         }
 
-        fn delete(&self, name: &str) -> Result<()> {
+        fn delete(&self, name: &str) -> Result<(), StoreError> {
             self.1.fetch_add(1, SeqCst);
             self.0.delete(name)?;
             assert_eq!(Contents::read(&*self.0)?.unwrap().catalog.missing_objects(), []);
@@ -465,7 +474,7 @@ fn prune_deletes_before_it_writes_to_a_full_archive() {
     cluster.members.clear();
 
     let full = Full(cluster.store(), AtomicU64::new(0));
-    assert!(prune(&full, LONG.as_millis() as u64).unwrap_err().contains("--retention"));
+    assert!(prune(&full, LONG.as_millis() as u64).unwrap_err().to_string().contains("--retention"));
     assert!(prune(&full, 0).unwrap() > 1);
     assert_eq!(cluster.objects(BASE_DIR).len(), 1);
     assert_eq!(cluster.restore(Target::Latest), Ok(21));

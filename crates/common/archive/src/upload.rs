@@ -14,7 +14,7 @@ mod runner;
 
 pub(crate) use member::hash_address;
 
-use crate::{BackupSettings, Result};
+use crate::{BackupSettings, ProductError, StoreError};
 use archivist::{Failure, LogLookup, Now, Product, Progress, StateHash, Status};
 use bytes::Bytes;
 use consensus::{Entry, Position};
@@ -50,13 +50,13 @@ pub trait Source: Send + Sync + 'static {
     /// Submits a write that changes nothing, without waiting for it. Needed only if a cluster can run with an empty log.
     fn log_empty_write(&self) {}
 
-    fn find(&self, position: Position) -> Result<LogLookup>;
+    fn find(&self, position: Position) -> Result<LogLookup, ProductError>;
 
     /// Reads about `bytes` of the entries after `after`, up to `last`. Returns none if the log starts too late.
-    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>>;
+    fn read(&self, after: Position, last: Position, bytes: usize) -> Result<Vec<Entry>, ProductError>;
 
     /// Begins a snapshot with all entries that were applied before the call.
-    fn snapshot(&self) -> Result<BaseSnapshot>;
+    fn snapshot(&self) -> Result<BaseSnapshot, ProductError>;
 
     /// The hash of the current state, if the state machine has one.
     fn hash(&self) -> Option<StateHash>;
@@ -66,7 +66,7 @@ pub struct BaseSnapshot {
     pub position: Position,
     /// The revision or the zxid.
     pub point: u64,
-    pub chunks: Box<dyn Iterator<Item = Result<Bytes>>>,
+    pub chunks: Box<dyn Iterator<Item = Result<Bytes, ProductError>>>,
 }
 
 #[derive(Clone)]
@@ -103,6 +103,23 @@ pub struct BackupGuard {
 pub struct Recorder {
     backup: Backup,
     last: Option<Position>,
+}
+
+/// Why a request or a job of the uploader failed.
+#[derive(Debug, thiserror::Error)]
+enum UploadError {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error("{0}")]
+    Source(ProductError),
+    #[error("cannot upload a base snapshot: {0}")]
+    Base(Box<UploadError>),
+    #[error("the latest state cannot be restored: {0}")]
+    NotRestorable(StoreError),
+    #[error("the member is stopping")]
+    Stopping,
+    #[error("the backup panicked")]
+    Panicked,
 }
 
 impl Backup {
@@ -157,7 +174,7 @@ impl Backup {
             Ok(())
         };
         while let Err(error) = without_panic(run) {
-            self.status().failure = Some((Failure::Io(error), 0));
+            self.status().failure = Some((Failure::Io(error.to_string()), 0));
             if self.is_stopping() {
                 return;
             }
@@ -246,8 +263,8 @@ pub fn needed_from_file(state_file: &Path) -> Option<Position> {
 }
 
 /// A panic in a library must neither stop the member nor end its backup.
-fn without_panic<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
-    catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err("the backup panicked".to_owned()))
+fn without_panic<T>(work: impl FnOnce() -> Result<T, UploadError>) -> Result<T, UploadError> {
+    catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(UploadError::Panicked))
 }
 
 fn millis(duration: Duration) -> u64 {

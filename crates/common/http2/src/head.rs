@@ -208,7 +208,7 @@ impl HeadBuilder {
         let has_target = self.has_scheme && (path.as_bytes().starts_with(b"/") || path == "*");
         let is_valid = !self.is_malformed && (is_grpc || (has_target && !self.is_malformed_unless_grpc));
         let bytes = self.bytes.saturating_add(size_of_val(&self.fields[..]));
-        let content_length = self.content_length.filter(|_| !is_grpc);
+        let content_length = if is_grpc { None } else { self.content_length };
         is_valid.then_some(Head { method, path, authority: self.authority, fields: self.fields, is_grpc, content_length, bytes })
     }
 }

@@ -105,9 +105,11 @@ impl Timeline {
     pub fn read_phases(&self, received: Instant, finished: Instant) -> Phases {
         let position = |stage| self.marks(stage).iter().rfind(|mark| mark.at < received).map(|mark| mark.position);
         let committed = position(Stage::Committed);
-        let reached = |stage| match committed.filter(|_| committed > position(stage)) {
-            Some(entry) => self.find(stage, entry, received).map_or(finished, |mark| mark.at.min(finished)),
-            None => received,
+        let reached = |stage| match committed {
+            Some(entry) if committed > position(stage) => {
+                self.find(stage, entry, received).map_or(finished, |mark| mark.at.min(finished))
+            }
+            _ => received,
         };
         let applied = reached(Stage::Applied);
         let synced = Some(reached(Stage::Synced)).filter(|&synced| synced <= applied).unwrap_or(received);

@@ -99,8 +99,11 @@ impl Leader<'_> {
 
     /// etcd has room for one learner.
     fn learner(&self) -> Option<&Member> {
+        if self.joining != Joining::AsLearner {
+            return None;
+        }
         let is_catching_up = |member: &&Member| !member.is_voter && self.names.ordinal(&member.host).is_some();
-        self.server.members.iter().find(is_catching_up).filter(|_| self.joining == Joining::AsLearner)
+        self.server.members.iter().find(is_catching_up)
     }
 
     fn additions(&self) -> impl Iterator<Item = Change> {

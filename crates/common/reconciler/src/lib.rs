@@ -37,11 +37,11 @@ mod wait;
 
 pub use identity::Lineage;
 pub use leader::{Change, Joining};
-pub use names::PodNames;
+pub use names::{NameError, PodNames};
 pub use pod::{Action, Marks, Pod, Start};
 pub use recovery::{RecoveryRejection, check_recovery};
 pub use report::{Admission, Member, Poll, Probe, Report, ServerState, Sizes, Volume};
-pub use scale_down::check_scale_down;
+pub use scale_down::{ScaleDownObstacle, check_scale_down};
 pub use wait::Wait;
 
 /// Maximum number of members. Pods with higher ordinals are never polled.

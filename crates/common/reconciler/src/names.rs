@@ -11,20 +11,27 @@ pub struct PodNames {
     service: String,
 }
 
+/// An invalid name of a pod or of its service.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum NameError {
+    #[error("invalid service {0:?}: expected a DNS name, such as etcd-headless.default.svc.cluster.local")]
+    Service(String),
+    #[error("invalid pod name {0:?}: expected a StatefulSet's name and an ordinal, such as etcd-0")]
+    Pod(String),
+}
+
 impl PodNames {
     /// Splits a pod's name, such as `etcd-2`, and also returns its ordinal.
-    pub fn parse(pod: &str, service: &str) -> Result<(PodNames, u8), String> {
+    pub fn parse(pod: &str, service: &str) -> Result<(PodNames, u8), NameError> {
         let (pod, service) = (pod.to_ascii_lowercase(), service.trim_end_matches('.').to_ascii_lowercase());
         let is_label = |label: &str| !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         if !service.split('.').all(is_label) {
-            return Err(format!(
-                "invalid service {service:?}: expected a DNS name, such as etcd-headless.default.svc.cluster.local"
-            ));
+            return Err(NameError::Service(service));
         }
         let parts = pod.rsplit_once('-').and_then(|(stateful_set, ordinal)| Some((stateful_set, ordinal.parse::<u8>().ok()?)));
         match parts.filter(|(stateful_set, ordinal)| is_label(stateful_set) && format!("{stateful_set}-{ordinal}") == pod) {
             Some((stateful_set, ordinal)) => Ok((PodNames { stateful_set: stateful_set.into(), service }, ordinal)),
-            None => Err(format!("invalid pod name {pod:?}: expected a StatefulSet's name and an ordinal, such as etcd-0")),
+            None => Err(NameError::Pod(pod.clone())),
         }
     }
 

@@ -40,7 +40,10 @@ impl Comparison<'_> {
             })
         };
         let outside = || (0..sizes.desired.max(sizes.replicas)).filter(|&pod| self.server.member_of(self.names, pod).is_none());
-        outside().find(is_unheard).filter(|_| outside().count() >= self.server.voters().count())
+        if outside().count() < self.server.voters().count() {
+            return None;
+        }
+        outside().find(is_unheard)
     }
 
     /// Whether a server has found a leader since this process started, and has not learned of a later membership from it.

@@ -282,7 +282,10 @@ impl Pod {
             return Some(Action::Start(Start::Resume));
         }
 
-        let server = self.confirmed.as_ref().filter(|_| self.admits_clients())?;
+        let server = self.confirmed.as_ref()?;
+        if !self.admits_clients() {
+            return None;
+        }
         let identity = |server: &ServerState| (server.version, server.members.iter().map(|member| member.id).collect::<Vec<_>>());
         earlier.filter(|earlier| identity(earlier) == identity(server))?;
         let leader =
@@ -296,7 +299,9 @@ impl Pod {
         if let Some(server) = &self.confirmed {
             // A cluster that was rolled back on purpose must survive a scale-up onto one retained volume.
             let comparison = Comparison { names: &self.names, lineage, server, poll: &self.poll, freshness: &self.freshness };
-            return comparison.newer_pod().filter(|_| !matches!(self.gate, Gate::Open) || comparison.has_later_quorum());
+            let newer = comparison.newer_pod()?;
+            let is_outdated = !matches!(self.gate, Gate::Open) || comparison.has_later_quorum();
+            return is_outdated.then_some(newer);
         }
         // The server starts again, behind its closed ports, once the operator has deleted the newer pod or its volume.
         let mut remaining = self.poll.silent(self.sizes).chain(self.poll.lineages().map(|(ordinal, ..)| ordinal));

@@ -35,10 +35,10 @@ fn pod_name_needs_an_ordinal() {
         "my-etcd-12.members.svc"
     );
     for pod in ["etcd", "etcd-", "-1", "etcd-01", "etcd-+1", "etcd-300", "a.b-1", "a b-1"] {
-        assert!(PodNames::parse(pod, "members").unwrap_err().contains("such as etcd-0"), "{pod}");
+        assert!(PodNames::parse(pod, "members").unwrap_err().to_string().contains("such as etcd-0"), "{pod}");
     }
     for service in ["", "a..b", "http://members", "members:2380"] {
-        assert!(PodNames::parse("etcd-0", service).unwrap_err().contains("expected a DNS name"), "{service}");
+        assert!(PodNames::parse("etcd-0", service).unwrap_err().to_string().contains("expected a DNS name"), "{service}");
     }
 }
 
@@ -292,7 +292,7 @@ fn scale_down_waits_for_every_pod_that_stays() {
         ([leader(), with(follower(), |report| report.problem = Some(String::new()))], "etcd-1 is not ready"),
         ([leader(), Probe::Absent], "etcd-1 is not ready"),
     ] {
-        assert!(check(probes).unwrap_err().contains(reason), "{reason}");
+        assert!(check(probes).unwrap_err().to_string().contains(reason), "{reason}");
     }
 }
 

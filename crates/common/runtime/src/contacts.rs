@@ -152,7 +152,10 @@ impl ContactTracker {
     }
 
     fn on_silence(&mut self, now: Instant, peer: NodeId, role: Role) {
-        let Some(contact) = self.contacts.remove(&peer).filter(|_| self.admit_probe(now)) else { return };
+        let Some(contact) = self.contacts.remove(&peer) else { return };
+        if !self.admit_probe(now) {
+            return;
+        }
         let is_overdue = exchanges_heartbeats(role, peer) || contact.state == ContactState::Suspected;
         if is_overdue {
             let (name, elapsed_ms) = ((self.name)(peer), millis(now.since(contact.last_message_at)));

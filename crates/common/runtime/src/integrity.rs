@@ -7,9 +7,9 @@ use replica::SpaceLevel;
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
-use storage::Disk;
 use storage::repair::{self, Damage, Record, RepairError, State};
 use storage::scrub::ScrubError;
+use storage::{Disk, DiskError};
 use tokio::sync::watch;
 
 /// Interval between reads of the repair history.
@@ -52,7 +52,7 @@ pub struct Integrity {
     damage: watch::Sender<Option<Damage>>,
     status: Arc<Mutex<StorageStatus>>,
     /// The error, if the member stops because it needed too many repairs.
-    exhausted: Arc<OnceLock<String>>,
+    exhausted: Arc<OnceLock<Arc<RepairError>>>,
     backup: Arc<OnceLock<BackupReporter>>,
 }
 
@@ -107,6 +107,17 @@ pub struct RepairStatus {
     pub finished: bool,
 }
 
+/// Why a restart would not repair the damage.
+#[derive(Debug, thiserror::Error)]
+pub enum RestartError {
+    #[error("{0}")]
+    Refused(Arc<RepairError>),
+    #[error("{0}. A restart did not repair it: check the disk, and replace this member")]
+    NotRepaired(Damage),
+    #[error("{damage}. Cannot schedule the repair: {error}; check the disk, and restart this member")]
+    NotScheduled { damage: Damage, error: Box<DiskError> },
+}
+
 impl Integrity {
     /// Makes the member transfer leadership and restart, so that startup repairs the damage. Only the first report applies.
     pub fn report(&self, damage: Damage) {
@@ -128,21 +139,22 @@ impl Integrity {
             Ok(()) => Ok(()),
             Err(RepairError::Disk(error)) => Err(error.into()),
             Err(error @ RepairError::TooMany { .. }) => {
-                let _ = self.exhausted.set(error.to_string());
+                let _ = self.exhausted.set(Arc::new(error));
                 Err(damage.clone().into())
             }
         }
     }
 
     /// Records the damage that stopped a member for its next startup. The error explains why a restart would not help.
-    pub fn prepare_restart(&self, disk: &Disk, damage: &Damage) -> Result<(), String> {
+    pub fn prepare_restart(&self, disk: &Disk, damage: &Damage) -> Result<(), RestartError> {
         if let Some(error) = self.exhausted.get() {
-            return Err(error.clone());
+            return Err(RestartError::Refused(error.clone()));
         }
         match repair::report(disk, damage, wall().0) {
-            Ok(true) => repair::check_limit(disk, &repair::history(disk), damage, wall().0).map_err(|error| error.to_string()),
-            Ok(false) => Err(format!("{damage}. A restart did not repair it: check the disk, and replace this member")),
-            Err(error) => Err(format!("{damage}. Cannot schedule the repair: {error}; check the disk, and restart this member")),
+            Ok(true) => repair::check_limit(disk, &repair::history(disk), damage, wall().0)
+                .map_err(|error| RestartError::Refused(Arc::new(error))),
+            Ok(false) => Err(RestartError::NotRepaired(damage.clone())),
+            Err(error) => Err(RestartError::NotScheduled { damage: damage.clone(), error: Box::new(error) }),
         }
     }
 

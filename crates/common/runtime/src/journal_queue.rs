@@ -89,8 +89,17 @@ impl RepeatCounter {
     }
 }
 
+/// Why the journal cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    #[error("{0}")]
+    Disk(DiskError),
+    #[error("member is shutting down")]
+    ShuttingDown,
+}
+
 /// Reads the journal in `dir` with `tail`, for operators without file system access. Does not complete while the disk is stalled.
-pub async fn read<F>(dir: &Path, tail: F) -> Result<String, String>
+pub async fn read<F>(dir: &Path, tail: F) -> Result<String, ReadError>
 where
     F: FnOnce(&Disk, usize) -> Result<Vec<JournalLine>, DiskError> + Send + 'static,
 {
@@ -98,8 +107,8 @@ where
     let lines = tokio::task::spawn_blocking(move || tail(&disk, usize::MAX)).await;
     match lines {
         Ok(Ok(lines)) => Ok(lines.iter().map(JournalLine::to_string).collect()),
-        Ok(Err(error)) => Err(format!("{error}\n")),
-        Err(_) => Err("member is shutting down\n".to_owned()),
+        Ok(Err(error)) => Err(ReadError::Disk(error)),
+        Err(_) => Err(ReadError::ShuttingDown),
     }
 }
 

@@ -1,6 +1,7 @@
 //! The channel through which `quorate pod` observes the server in its own process, and changes the membership.
 
 use reconciler::{Change, ServerState};
+use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -31,16 +32,28 @@ pub fn channel() -> (ServerHandle, Management) {
 
 /// The operations that a product provides.
 pub trait ManagedServer {
+    /// Why a membership change failed.
+    type Error: Error + Send + Sync + 'static;
+
     /// With `confirm`, a leader first confirms its membership with a quorum. Returns `None` while the server does not know its data.
     fn observe(&mut self, confirm: bool) -> impl Future<Output = Option<ServerState>>;
     /// Returns once the outcome is known, or a timeout has passed.
-    fn change(&mut self, change: Change, version: u64) -> impl Future<Output = Result<(), String>>;
+    fn change(&mut self, change: Change, version: u64) -> impl Future<Output = Result<(), Self::Error>>;
+}
+
+/// Why a membership change failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ChangeError {
+    #[error("the server is stopping")]
+    Stopping,
+    #[error("{0}")]
+    Failed(Box<dyn Error + Send + Sync>),
 }
 
 #[derive(Debug)]
 enum Request {
     Observe { confirm: bool, reply: oneshot::Sender<Option<ServerState>> },
-    Change { change: Change, version: u64, reply: oneshot::Sender<Result<(), String>> },
+    Change { change: Change, version: u64, reply: oneshot::Sender<Result<(), ChangeError>> },
 }
 
 /// The server's end of the channel.
@@ -67,7 +80,10 @@ impl Management {
         while let Some(request) = requests.recv().await {
             match request {
                 Request::Observe { confirm, reply } => drop(reply.send(server.observe(confirm).await)),
-                Request::Change { change, version, reply } => drop(reply.send(server.change(change, version).await)),
+                Request::Change { change, version, reply } => {
+                    let result = server.change(change, version).await;
+                    let _ = reply.send(result.map_err(|error| ChangeError::Failed(Box::new(error))));
+                }
             }
         }
     }
@@ -106,10 +122,10 @@ impl ServerHandle {
         response.ok().flatten()
     }
 
-    pub async fn change(&self, change: Change, version: u64) -> Result<(), String> {
+    pub async fn change(&self, change: Change, version: u64) -> Result<(), ChangeError> {
         let (reply, result) = oneshot::channel();
         let _ = self.requests.send(Request::Change { change, version, reply }).await;
-        result.await.unwrap_or_else(|_| Err("the server is stopping".to_owned()))
+        result.await.unwrap_or(Err(ChangeError::Stopping))
     }
 }
 
@@ -121,6 +137,8 @@ mod tests {
     struct Hanging(Option<ServerState>);
 
     impl ManagedServer for Hanging {
+        type Error = ChangeError;
+
         async fn observe(&mut self, _: bool) -> Option<ServerState> {
             if self.0.is_none() {
                 std::future::pending::<()>().await;
@@ -128,7 +146,7 @@ mod tests {
             self.0.take()
         }
 
-        async fn change(&mut self, _: Change, _: u64) -> Result<(), String> {
+        async fn change(&mut self, _: Change, _: u64) -> Result<(), ChangeError> {
             unreachable!()
         }
     }

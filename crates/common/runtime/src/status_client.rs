@@ -1,6 +1,6 @@
 //! A client for the public routes under `/quorate/` of either product.
 
-use crate::http_client;
+use crate::http_client::{self, GetError};
 use crate::page::LinkState;
 use health::{ClusterFacts, RequestPoint};
 use http_body_util::Empty;
@@ -74,6 +74,17 @@ pub struct LinkReport {
     pub heard: u64,
 }
 
+/// Why a member's status cannot be fetched.
+#[derive(Debug, thiserror::Error)]
+pub enum StatusError {
+    #[error("timed out")]
+    Timeout,
+    #[error(transparent)]
+    Request(#[from] GetError),
+    #[error("the response is not a member's status")]
+    InvalidResponse,
+}
+
 /// Fetches members' status over persistent connections.
 #[derive(Clone)]
 pub struct StatusClient {
@@ -91,9 +102,9 @@ impl StatusClient {
     }
 
     /// Like [`Self::status`], with the reason for a failure.
-    pub async fn try_status(&self, client_url: &str, timeout: Duration) -> Result<MemberReport, String> {
+    pub async fn try_status(&self, client_url: &str, timeout: Duration) -> Result<MemberReport, StatusError> {
         let body = self.try_get(client_url, "/quorate/status", timeout).await?;
-        serde_json::from_slice(&body).map_err(|_| "the response is not a member's status".to_owned())
+        serde_json::from_slice(&body).map_err(|_| StatusError::InvalidResponse)
     }
 
     /// Fetches a member's facts about its cluster.
@@ -126,10 +137,10 @@ impl StatusClient {
         self.try_get(client_url, path, timeout).await.ok()
     }
 
-    async fn try_get(&self, client_url: &str, path: &str, timeout: Duration) -> Result<Bytes, String> {
+    async fn try_get(&self, client_url: &str, path: &str, timeout: Duration) -> Result<Bytes, StatusError> {
         let url = format!("{client_url}{path}");
         let request = http_client::get(&self.client, &url, usize::MAX);
-        let result = tokio::time::timeout(timeout, request).await.map_err(|_| "timed out".to_owned())?;
-        result.map_err(|error| error.to_string())
+        let result = tokio::time::timeout(timeout, request).await.map_err(|_| StatusError::Timeout)?;
+        Ok(result?)
     }
 }

@@ -21,7 +21,10 @@ pub fn log_change(before: Option<Impairment>, after: Option<Impairment>) {
 /// Binds a closed port without listening. Connections are refused, and no outgoing connection takes the port.
 pub fn reserve_port(address: SocketAddr, reuse_port: bool) -> Option<tokio::net::TcpSocket> {
     // Other systems drop connection attempts to such a port silently.
-    cli::socket::bind(address, reuse_port).ok().filter(|_| cfg!(target_os = "linux"))
+    if !cfg!(target_os = "linux") {
+        return None;
+    }
+    cli::socket::bind(address, reuse_port).ok()
 }
 
 /// Repeats `listen` until it succeeds.

@@ -14,8 +14,8 @@ pub struct DiskError {
     pub operation: DiskOperation,
     /// The path, formatted for display.
     pub path: String,
-    /// The underlying I/O error.
-    pub source: io::Error,
+    /// The underlying I/O error. The message includes it, so the raw name keeps `thiserror` from returning it as a source too.
+    pub r#source: io::Error,
 }
 
 impl DiskError {

@@ -27,7 +27,7 @@ const MODE_BITS: u32 = 0o7777;
 #[error("cannot remove other users' access to {}: {source}; as its owner, run: chmod o= {}", .path.display(), .path.display())]
 pub struct LoosePermissions {
     path: PathBuf,
-    source: io::Error,
+    r#source: io::Error,
 }
 
 /// Opens a file that `options` may create. An existing file keeps its mode.

@@ -3,6 +3,7 @@
 use super::certificate::Certificate;
 use openssl::error::ErrorStack;
 use std::ffi::c_int;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 /// An error in the TLS files or settings.
@@ -14,7 +15,7 @@ pub enum TlsSetupError {
         /// The file's path.
         path: PathBuf,
         /// The I/O error.
-        source: std::io::Error,
+        r#source: std::io::Error,
     },
     /// A file's contents are invalid.
     #[error("{}: {reason}", path.display())]
@@ -30,14 +31,20 @@ pub enum TlsSetupError {
         /// The file's path.
         path: PathBuf,
         /// The I/O error.
-        source: std::io::Error,
+        r#source: std::io::Error,
     },
     /// OpenSSL failed.
     #[error("cannot set up TLS: {0}")]
-    Library(#[from] ErrorStack),
+    Library(ErrorStack),
     /// The settings are invalid or conflict.
     #[error("{0}")]
     Settings(String),
+}
+
+impl From<ErrorStack> for TlsSetupError {
+    fn from(error: ErrorStack) -> TlsSetupError {
+        TlsSetupError::Library(error)
+    }
 }
 
 impl TlsSetupError {
@@ -60,7 +67,7 @@ impl Rejection {
     }
 
     /// Rejects the certificate at `depth` in a path. The leaf has depth 0.
-    pub(crate) fn at_depth(certificate: &Certificate, depth: usize, problem: &str) -> Rejection {
+    pub(crate) fn at_depth(certificate: &Certificate, depth: usize, problem: &(impl Display + ?Sized)) -> Rejection {
         Rejection::new(match depth {
             0 => format!("peer certificate {problem}"),
             _ => format!("CA certificate {:?} in the peer's chain {problem}", certificate.common_name().unwrap_or_default()),

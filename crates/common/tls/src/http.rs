@@ -53,10 +53,8 @@ impl Service<Uri> for HttpConnector {
 
     fn call(&mut self, uri: Uri) -> Self::Future {
         let secure = matches!(uri.scheme_str(), Some("https" | "unixs"));
-        let socket_path = uri
-            .authority()
-            .filter(|_| matches!(uri.scheme_str(), Some("unix" | "unixs")))
-            .map(|socket_path| socket_path.to_string());
+        let is_unix = matches!(uri.scheme_str(), Some("unix" | "unixs"));
+        let socket_path = if is_unix { uri.authority().map(ToString::to_string) } else { None };
         let host = uri.host().unwrap_or_default().to_owned();
         let (tcp, tls) = (self.tcp, self.tls.clone());
         Box::pin(async move {

@@ -8,7 +8,7 @@
 //!
 //! Integers are big-endian. Passwords are encoded as UTF-16.
 
-use super::store::KeyStoreContents;
+use super::store::{KeyStoreContents, KeyStoreError};
 use openssl::sha::Sha1;
 use x509_parser::asn1_rs::{Any, FromDer, Sequence};
 
@@ -16,23 +16,20 @@ const TAG_PRIVATE_KEY: u32 = 1;
 const TAG_TRUSTED_CERT: u32 = 2;
 const DIGEST_BYTES: usize = 20;
 
-const CORRUPT: &str = "key store is truncated or corrupt";
-const WRONG_PASSWORD: &str = "wrong password, or corrupt key store";
-
 /// Reads a key store. Without a password, encrypted entries are skipped.
-pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
+pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, KeyStoreError> {
     let password: Vec<u8> = password.encode_utf16().flat_map(u16::to_be_bytes).collect();
     let mut reader = JksReader(bytes);
     reader.read_u32(); // the magic number
-    let (body, digest) = bytes.split_at_checked(bytes.len().saturating_sub(DIGEST_BYTES)).ok_or(CORRUPT)?;
+    let (body, digest) = bytes.split_at_checked(bytes.len().saturating_sub(DIGEST_BYTES)).ok_or(KeyStoreError::CorruptJks)?;
     if !password.is_empty() && sha1(&[&password, b"Mighty Aphrodite", body]) != digest {
-        return Err(WRONG_PASSWORD.to_owned());
+        return Err(KeyStoreError::WrongPassword);
     }
-    read_entries(&mut reader, &password).ok_or_else(|| CORRUPT.to_owned())?
+    read_entries(&mut reader, &password).ok_or(KeyStoreError::CorruptJks)?
 }
 
 /// Returns `None` if the store is corrupt.
-fn read_entries(reader: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreContents, String>> {
+fn read_entries(reader: &mut JksReader<'_>, password: &[u8]) -> Option<Result<KeyStoreContents, KeyStoreError>> {
     let mut contents = KeyStoreContents::default();
     let version = reader.read_u32()?;
     for _ in 0..reader.read_u32()? {
@@ -48,7 +45,7 @@ fn read_entries(reader: &mut JksReader<'_>, password: &[u8]) -> Option<Result<Ke
                     contents.has_locked_keys = true;
                     continue;
                 }
-                let Some(key) = decrypt_key(encrypted, password) else { return Some(Err(WRONG_PASSWORD.to_owned())) };
+                let Some(key) = decrypt_key(encrypted, password) else { return Some(Err(KeyStoreError::WrongPassword)) };
                 contents.keys.push((key, certificates));
             }
             TAG_TRUSTED_CERT => contents.trusted.push(reader.read_certificate(version)?),

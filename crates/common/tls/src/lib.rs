@@ -69,7 +69,7 @@ pub use issue::{CertificateParams, IssuedCertificate, Issuer, ensure_self_signed
 pub use known_peers::{KnownPeers, mismatched_hosts};
 pub use policy::Policy;
 pub use settings::{AllowedNames, CertificateAndKeyPaths, Settings};
-pub use store::{KeyStoreContents, PasswordSource, StoreFormatAndPassword, StoreKind};
+pub use store::{KeyStoreContents, KeyStoreError, PasswordSource, StoreFormatAndPassword, StoreKind};
 pub use stream::{Socket, Stream};
 pub use subject::VerifiedPeerCertificate;
 pub use thread::HandshakeThread;

@@ -60,8 +60,8 @@ impl TlsPaths<'_> {
     pub(crate) fn for_client(settings: &Settings) -> TlsPaths<'_> {
         TlsPaths {
             identity: settings.client_identity.as_ref().or(settings.identity.as_ref()),
-            ca_file: settings.ca_file.as_deref().filter(|_| !settings.insecure_skip_verify),
-            crl_file: settings.crl_file.as_deref().filter(|_| settings.check_server_revocation),
+            ca_file: if settings.insecure_skip_verify { None } else { settings.ca_file.as_deref() },
+            crl_file: if settings.check_server_revocation { settings.crl_file.as_deref() } else { None },
         }
     }
 }
@@ -113,8 +113,8 @@ impl LoadedFile {
             .collect()
     }
 
-    fn error(&self, reason: impl Into<String>) -> TlsSetupError {
-        TlsSetupError::file(&self.path, reason)
+    fn error(&self, reason: impl ToString) -> TlsSetupError {
+        TlsSetupError::file(&self.path, reason.to_string())
     }
 }
 

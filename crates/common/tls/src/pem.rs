@@ -7,6 +7,25 @@ use openssl::pkey::{PKey, Private, Public};
 use openssl::rsa::Rsa;
 use openssl::x509::{X509, X509Crl};
 
+/// Why a PEM file cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PemError {
+    #[error("invalid PEM (file is truncated: missing -----END …----- line); expected {expected}")]
+    Truncated { expected: &'static str },
+    #[error("invalid PEM (invalid base64 or corrupt data between BEGIN and END); expected {expected}")]
+    Syntax { expected: &'static str },
+    #[error("no certificate found; expected PEM with a -----BEGIN CERTIFICATE----- line")]
+    NoCertificate,
+    #[error("certificate {number} is corrupt")]
+    CorruptCertificate { number: usize },
+    #[error("no private key found; expected PEM with a -----BEGIN PRIVATE KEY----- line")]
+    NoKey,
+    #[error("private key is encrypted, but no password is configured; decrypt it: openssl pkey -in FILE -out NEW")]
+    NoPassword,
+    #[error("wrong password, or corrupt private key")]
+    WrongPassword,
+}
+
 /// Removes byte order marks, UTF-16 padding, indentation and blank lines. PEM itself is ASCII.
 ///
 /// A decoder would not do: a chain is often concatenated from files that each have their own mark and encoding.
@@ -17,23 +36,22 @@ fn normalize(file: &[u8]) -> String {
     lines.flat_map(|line| [line, if line.starts_with("DEK-Info:") { "\n\n" } else { "\n" }]).collect()
 }
 
-fn syntax_error(text: &str, expected: &str) -> String {
-    let problem = if text.matches("-----BEGIN ").count() > text.matches("-----END ").count() {
-        "file is truncated: missing -----END …----- line"
+fn syntax_error(text: &str, expected: &'static str) -> PemError {
+    if text.matches("-----BEGIN ").count() > text.matches("-----END ").count() {
+        PemError::Truncated { expected }
     } else {
-        "invalid base64 or corrupt data between BEGIN and END"
-    };
-    format!("invalid PEM ({problem}); expected {expected}")
+        PemError::Syntax { expected }
+    }
 }
 
 /// Returns all certificates in file order. Fails if there are none.
-pub(crate) fn certificates(file: &[u8]) -> Result<Vec<Certificate>, String> {
+pub(crate) fn certificates(file: &[u8]) -> Result<Vec<Certificate>, PemError> {
     let text = normalize(file);
     let found = X509::stack_from_pem(text.as_bytes()).map_err(|_| syntax_error(&text, "certificates"))?;
     if found.is_empty() {
-        return Err("no certificate found; expected PEM with a -----BEGIN CERTIFICATE----- line".to_owned());
+        return Err(PemError::NoCertificate);
     }
-    (1..).zip(found).map(|(number, x509)| Certificate::new(x509).ok_or(format!("certificate {number} is corrupt"))).collect()
+    (1..).zip(found).map(|(number, x509)| Certificate::new(x509).ok_or(PemError::CorruptCertificate { number })).collect()
 }
 
 /// Returns each certificate as a PEM text of its own, without parsing it.
@@ -49,13 +67,11 @@ pub(crate) fn revocation_lists(file: &[u8]) -> Result<Vec<X509Crl>, ErrorStack> 
 }
 
 /// The first private key. OpenSSL never prompts for the password.
-pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, String> {
+pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, PemError> {
     let text = normalize(file);
     let is_encrypted = text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED");
     if is_encrypted && password.is_empty() {
-        return Err(
-            "private key is encrypted, but no password is configured; decrypt it: openssl pkey -in FILE -out NEW".to_owned()
-        );
+        return Err(PemError::NoPassword);
     }
     if is_encrypted {
         load_legacy_ciphers();
@@ -67,11 +83,11 @@ pub(crate) fn private_key(file: &[u8], password: &str) -> Result<PKey<Private>, 
     };
     PKey::private_key_from_pem_callback(text.as_bytes(), password_callback).map_err(|_| {
         if is_encrypted {
-            "wrong password, or corrupt private key".to_owned()
+            PemError::WrongPassword
         } else if text.contains("PRIVATE KEY-----") {
             syntax_error(&text, "a private key")
         } else {
-            "no private key found; expected PEM with a -----BEGIN PRIVATE KEY----- line".to_owned()
+            PemError::NoKey
         }
     })
 }

@@ -2,7 +2,7 @@
 
 use super::certificate::is_issuer_candidate;
 use super::ffi;
-use super::store::KeyStoreContents;
+use super::store::{KeyStoreContents, KeyStoreError};
 use openssl::error::ErrorStack;
 use openssl::pkcs12::{ParsedPkcs12_2, Pkcs12};
 use openssl::provider::Provider;
@@ -10,15 +10,15 @@ use openssl::x509::{X509, X509VerifyResult};
 use std::ffi::CString;
 use std::sync::OnceLock;
 
-pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
+pub(crate) fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, KeyStoreError> {
     load_legacy_ciphers();
-    let c_password = CString::new(password).map_err(|_| "password contains a NUL byte; save the password file as UTF-8")?;
-    let store = Pkcs12::from_der(bytes).map_err(|_| "key store is truncated, corrupt, or not PKCS12")?;
+    let c_password = CString::new(password).map_err(|_| KeyStoreError::NulInPassword)?;
+    let store = Pkcs12::from_der(bytes).map_err(|_| KeyStoreError::CorruptPkcs12)?;
     let parsed = store.parse2(password).map_err(|_| match password {
-        "" => "the store is encrypted, but no password is set; set keyStore.password or trustStore.password",
-        _ => "wrong password, or corrupt key store",
+        "" => KeyStoreError::NoPassword,
+        _ => KeyStoreError::WrongPassword,
     })?;
-    contents(parsed, &ffi::trusted_by_java(&store, &c_password)).map_err(|error| format!("key store is corrupt: {error}"))
+    contents(parsed, &ffi::trusted_by_java(&store, &c_password)).map_err(KeyStoreError::CorruptEntry)
 }
 
 /// Older tools encrypt stores and keys with RC2 or DES. No TLS cipher suite here uses them.

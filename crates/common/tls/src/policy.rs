@@ -1,12 +1,10 @@
 //! Checks that Go and Java apply to a certification path in addition to OpenSSL's validation. They can only reject a path.
 
-use super::algorithms::{check_key, check_signature};
+use super::algorithms::{AlgorithmError, check_key, check_signature};
 use super::certificate::Certificate;
 use super::error::Rejection;
 use std::net::IpAddr;
 use x509_parser::prelude::{GeneralName, GeneralSubtree, ParsedExtension, X509Certificate, X509Version};
-
-const WRONG_USAGE: &str = "is not valid for this side of the connection (extended key usage)";
 
 /// The implementation whose certificate validation rules apply.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -25,6 +23,39 @@ pub(crate) enum Usage {
     Client,
 }
 
+/// Why a certificate in a path is rejected. The message completes the sentence "the certificate …".
+#[derive(Debug, thiserror::Error)]
+enum PathError {
+    #[error(transparent)]
+    Algorithm(#[from] AlgorithmError),
+    #[error("is not valid for this side of the connection (extended key usage)")]
+    WrongUsage,
+    #[error("may not sign certificates (basic constraints, key usage)")]
+    NotAnIssuer,
+    #[error("has a serial number that does not match the issued certificate's authority key identifier")]
+    AuthoritySerialMismatch,
+    #[error("has a negative serial number")]
+    NegativeSerial,
+    #[error("has a malformed alternative name")]
+    MalformedName,
+    #[error("has a subject that is encoded differently in the certificate that it issued")]
+    SubjectEncodingMismatch,
+    #[error("has a path length constraint that the chain exceeds")]
+    PathTooLong,
+    #[error("excludes a name of a certificate below it (name constraints)")]
+    ExcludedName,
+    #[error("has no subject and no critical alternative names")]
+    NoSubject,
+    #[error("does not permit the common name of a certificate below it (name constraints)")]
+    CommonNameNotPermitted,
+    #[error("lacks the key usage digitalSignature")]
+    NoDigitalSignature,
+    #[error("is not valid for this side of the connection (nsCertType)")]
+    WrongCertType,
+    #[error("has the unsupported critical extension {0}")]
+    CriticalExtension(String),
+}
+
 impl Policy {
     /// Checks a path that starts with the peer's certificate and ends with a trusted one.
     pub(crate) fn check(self, path: &[&Certificate], usage: Usage) -> Result<(), Rejection> {
@@ -33,23 +64,20 @@ impl Policy {
         })
     }
 
-    fn check_at(self, path: &[&Certificate], depth: usize, usage: Usage) -> Result<(), String> {
+    fn check_at(self, path: &[&Certificate], depth: usize, usage: Usage) -> Result<(), PathError> {
         let (fields, is_anchor) = (path[depth].fields(), depth + 1 == path.len());
         check_key(path[depth], self)?;
         if !is_anchor {
             check_signature(path[depth], self)?;
         }
-        require(depth == 0 || may_issue(&fields), "may not sign certificates (basic constraints, key usage)")?;
+        require(depth == 0 || may_issue(&fields), PathError::NotAnIssuer)?;
         match self {
             Policy::Go => check_for_go(&fields, &path[..depth], usage),
             // `AdaptableX509CertSelector`
             Policy::Java if is_anchor => {
                 let authority_serial = path[..depth].last().and_then(|child| child.x509.authority_serial());
                 let serial_matches = authority_serial.is_none_or(|serial| serial == path[depth].x509.serial_number());
-                require(
-                    serial_matches || fields.version() != X509Version::V3,
-                    "has a serial number that does not match the issued certificate's authority key identifier",
-                )
+                require(serial_matches || fields.version() != X509Version::V3, PathError::AuthoritySerialMismatch)
             }
             Policy::Java => check_for_java(&fields, &path[..depth], usage),
         }
@@ -63,17 +91,17 @@ fn may_issue(fields: &X509Certificate<'_>) -> bool {
 }
 
 /// crypto/x509: `processExtensions`, `isValid` and `checkChainForKeyUsage`. `below` is the path up to this certificate.
-fn check_for_go(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usage) -> Result<(), String> {
+fn check_for_go(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usage) -> Result<(), PathError> {
     let is_known = |name: &GeneralName<'_>| {
         matches!(name, GeneralName::DNSName(_) | GeneralName::IPAddress(_) | GeneralName::RFC822Name(_) | GeneralName::URI(_))
     };
-    require(allows_usage(fields, usage), WRONG_USAGE)?;
-    require(fields.raw_serial().first().is_some_and(|first| *first < 0x80), "has a negative serial number")?;
+    require(allows_usage(fields, usage), PathError::WrongUsage)?;
+    require(fields.raw_serial().first().is_some_and(|first| *first < 0x80), PathError::NegativeSerial)?;
     let names = fields.subject_alternative_name();
     let are_well_formed = names.is_ok_and(|names| names.is_none_or(|names| names.value.general_names.iter().all(is_well_formed)));
-    require(are_well_formed, "has a malformed alternative name")?;
+    require(are_well_formed, PathError::MalformedName)?;
     let issuer_matches_exactly = below.last().is_none_or(|child| child.fields().issuer().as_raw() == fields.subject().as_raw());
-    require(issuer_matches_exactly, "has a subject that is encoded differently in the certificate that it issued")?;
+    require(issuer_matches_exactly, PathError::SubjectEncodingMismatch)?;
     check_extensions(fields, |extension| match extension {
         ParsedExtension::SubjectAlternativeName(names) => names.general_names.iter().any(is_known),
         ParsedExtension::NameConstraints(all) => {
@@ -83,13 +111,10 @@ fn check_for_go(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usa
     })?;
     // Unlike RFC 5280, Go counts self-issued intermediates.
     let limit = fields.basic_constraints().ok().flatten().and_then(|basic| basic.value.path_len_constraint);
-    require(
-        limit.is_none_or(|limit| below.len().saturating_sub(1) <= limit as usize),
-        "has a path length constraint that the chain exceeds",
-    )?;
+    require(limit.is_none_or(|limit| below.len().saturating_sub(1) <= limit as usize), PathError::PathTooLong)?;
     let Ok(Some(constraints)) = fields.name_constraints() else { return Ok(()) };
     let is_excluded = bases(&constraints.value.excluded_subtrees).any(|base| below.iter().any(|child| go_excludes(base, child)));
-    require(!is_excluded, "excludes a name of a certificate below it (name constraints)")
+    require(!is_excluded, PathError::ExcludedName)
 }
 
 fn is_well_formed(name: &GeneralName<'_>) -> bool {
@@ -116,23 +141,22 @@ fn go_excludes(base: &GeneralName<'_>, certificate: &Certificate) -> bool {
 }
 
 /// The JDK: `EndEntityChecker`, `PKIXMasterCertPathValidator` and `NameConstraintsExtension`.
-fn check_for_java(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usage) -> Result<(), String> {
+fn check_for_java(fields: &X509Certificate<'_>, below: &[&Certificate], usage: Usage) -> Result<(), PathError> {
     check_extensions(fields, |extension| {
         matches!(extension, ParsedExtension::SubjectAlternativeName(_) | ParsedExtension::NameConstraints(_))
     })?;
     let has_critical_names = fields.subject_alternative_name().is_ok_and(|names| names.is_some_and(|names| names.critical));
-    require(has_critical_names || fields.subject().iter().next().is_some(), "has no subject and no critical alternative names")?;
+    require(has_critical_names || fields.subject().iter().next().is_some(), PathError::NoSubject)?;
     if !below.is_empty() {
         let is_permitted = below.iter().all(|child| permits_common_name(fields, child));
-        return require(is_permitted, "does not permit the common name of a certificate below it (name constraints)");
+        return require(is_permitted, PathError::CommonNameNotPermitted);
     }
-    require(allows_usage(fields, usage), WRONG_USAGE)?;
+    require(allows_usage(fields, usage), PathError::WrongUsage)?;
     fields.extensions().iter().try_for_each(|extension| match extension.parsed_extension() {
-        ParsedExtension::KeyUsage(key) => require(key.digital_signature(), "lacks the key usage digitalSignature"),
-        ParsedExtension::NSCertType(kind) => require(
-            if usage == Usage::Client { kind.ssl_client() } else { kind.ssl_server() },
-            "is not valid for this side of the connection (nsCertType)",
-        ),
+        ParsedExtension::KeyUsage(key) => require(key.digital_signature(), PathError::NoDigitalSignature),
+        ParsedExtension::NSCertType(kind) => {
+            require(if usage == Usage::Client { kind.ssl_client() } else { kind.ssl_server() }, PathError::WrongCertType)
+        }
         _ => Ok(()),
     })
 }
@@ -157,7 +181,7 @@ fn permits_common_name(issuer: &X509Certificate<'_>, certificate: &Certificate) 
 }
 
 /// Rejects a critical extension unless both Go and Java process it, or `is_processed` accepts it for the current policy.
-fn check_extensions(fields: &X509Certificate<'_>, is_processed: impl Fn(&ParsedExtension<'_>) -> bool) -> Result<(), String> {
+fn check_extensions(fields: &X509Certificate<'_>, is_processed: impl Fn(&ParsedExtension<'_>) -> bool) -> Result<(), PathError> {
     fields.extensions().iter().filter(|extension| extension.critical).try_for_each(|extension| {
         match extension.parsed_extension() {
             ParsedExtension::BasicConstraints(_)
@@ -168,7 +192,7 @@ fn check_extensions(fields: &X509Certificate<'_>, is_processed: impl Fn(&ParsedE
             | ParsedExtension::PolicyConstraints(_)
             | ParsedExtension::InhibitAnyPolicy(_) => Ok(()),
             other if is_processed(other) => Ok(()),
-            _ => Err(format!("has the unsupported critical extension {}", extension.oid)),
+            _ => Err(PathError::CriticalExtension(extension.oid.to_string())),
         }
     })
 }
@@ -192,6 +216,6 @@ fn is_within(host: &str, domain: &str) -> bool {
     prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.') || domain.is_empty() || domain.starts_with('.'))
 }
 
-fn require(condition: bool, problem: &str) -> Result<(), String> {
-    if condition { Ok(()) } else { Err(problem.to_owned()) }
+fn require(condition: bool, problem: PathError) -> Result<(), PathError> {
+    if condition { Ok(()) } else { Err(problem) }
 }

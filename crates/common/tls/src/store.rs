@@ -2,6 +2,7 @@
 
 use super::error::TlsSetupError;
 use super::{jks, pkcs12};
+use openssl::error::ErrorStack;
 use std::fmt;
 use std::fs;
 use std::path::PathBuf;
@@ -78,16 +79,35 @@ impl PasswordSource {
     }
 }
 
+/// Why a key store cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyStoreError {
+    #[error("file is neither JKS nor PKCS12; if it is PEM, set keyStore.type or trustStore.type to PEM")]
+    UnknownFormat,
+    #[error("JCEKS key stores are not supported; convert to PKCS12 with keytool -importkeystore")]
+    Jceks,
+    #[error("key store is truncated or corrupt")]
+    CorruptJks,
+    #[error("key store is truncated, corrupt, or not PKCS12")]
+    CorruptPkcs12,
+    #[error("key store is corrupt: {0}")]
+    CorruptEntry(ErrorStack),
+    #[error("the store is encrypted, but no password is set; set keyStore.password or trustStore.password")]
+    NoPassword,
+    #[error("wrong password, or corrupt key store")]
+    WrongPassword,
+    #[error("password contains a NUL byte; save the password file as UTF-8")]
+    NulInPassword,
+}
+
 impl KeyStoreContents {
     /// Reads a JKS or PKCS12 file.
-    pub fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, String> {
+    pub fn read(bytes: &[u8], password: &str) -> Result<KeyStoreContents, KeyStoreError> {
         match bytes {
             [0xfe, 0xed, 0xfe, 0xed, ..] => jks::read(bytes, password),
-            [0xce, 0xce, 0xce, 0xce, ..] => {
-                Err("JCEKS key stores are not supported; convert to PKCS12 with keytool -importkeystore".to_owned())
-            }
+            [0xce, 0xce, 0xce, 0xce, ..] => Err(KeyStoreError::Jceks),
             [0x30, ..] => pkcs12::read(bytes, password),
-            _ => Err("file is neither JKS nor PKCS12; if it is PEM, set keyStore.type or trustStore.type to PEM".to_owned()),
+            _ => Err(KeyStoreError::UnknownFormat),
         }
     }
 }

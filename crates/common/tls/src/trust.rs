@@ -41,9 +41,10 @@ impl TrustStore {
 
     /// Validates the certificates that a peer presented, leaf first.
     pub(crate) fn validate(&self, presented: &[Certificate], usage: Usage) -> Result<(), Rejection> {
-        let Some(leaf) = presented.first().filter(|_| presented.len() <= MAX_PRESENTED) else {
+        if presented.is_empty() || presented.len() > MAX_PRESENTED {
             return Err(Rejection::new(format!("peer sent {} certificates; the maximum is {MAX_PRESENTED}", presented.len())));
-        };
+        }
+        let leaf = &presented[0];
         check_key(leaf, self.policy).map_err(|problem| Rejection::at_depth(leaf, 0, &problem))?;
         match self.policy {
             Policy::Go if self.trusted.contains(leaf) => {

@@ -3,13 +3,14 @@
 use crate::load::{ClientLoad, Load, LoadReport};
 use crate::names::unescape;
 use crate::prefixes::{KEY_BYTES_MAX, KeySyntax, ROWS_MAX, Row};
-use crate::query::{DEFAULT_LIMIT, Query, Subject, check_prefix, poll};
+use crate::query::{DEFAULT_LIMIT, Query, QueryError, Subject, check_prefix, poll};
 use crate::sampling::WINDOW_SECONDS_MAX;
 use crate::space::{Space, SpaceReport};
 use clap::{Args, value_parser};
 use cli::table::Table;
 use cli::units::size;
 use serde::Serialize;
+use std::fmt::Display;
 use std::time::Duration;
 
 #[derive(Args, Clone, Debug)]
@@ -56,24 +57,44 @@ struct MemberReport {
     error: Option<String>,
 }
 
+/// Why there is no report.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ReportError {
+    #[error("path must start with /; did you mean /{0}?")]
+    RelativePath(String),
+    #[error("invalid escape in prefix {0}: write a byte as \\xNN, and a backslash as \\x5c")]
+    InvalidEscape(String),
+    #[error(transparent)]
+    Query(#[from] QueryError),
+    #[error("load is recorded only for prefixes under {KEY_BYTES_MAX} bytes: shorten the prefix, or add --space")]
+    PrefixWithoutLoad,
+    #[error("cannot get the usage{failures}")]
+    Incomplete { failures: String },
+}
+
 impl ClusterReport {
     /// Fails if the prefix is invalid.
-    pub fn new(args: &TopArgs, syntax: KeySyntax) -> Result<ClusterReport, String> {
+    pub fn new(args: &TopArgs, syntax: KeySyntax) -> Result<ClusterReport, ReportError> {
         if let Some(path) = args.prefix.as_ref().filter(|path| syntax == KeySyntax::Paths && !path.starts_with('/')) {
-            return Err(format!("path must start with /; did you mean /{path}?"));
+            return Err(ReportError::RelativePath(path.clone()));
         }
-        let prefix = check_prefix(unescape(args.prefix.as_deref().unwrap_or_default())?)?;
+        let text = args.prefix.as_deref().unwrap_or_default();
+        let prefix = unescape(text).ok_or_else(|| ReportError::InvalidEscape(text.to_owned()))?;
+        let prefix = check_prefix(prefix)?;
         if prefix.len() >= KEY_BYTES_MAX && !args.space {
-            return Err(format!(
-                "load is recorded only for prefixes under {KEY_BYTES_MAX} bytes: shorten the prefix, or add --space"
-            ));
+            return Err(ReportError::PrefixWithoutLoad);
         }
         let query = Query { subject: Subject::Load, prefix, limit: args.limit as usize, window_seconds: args.window };
         Ok(ClusterReport { request: (args.clone(), query, syntax), space: None, members: Vec::new(), has_requested_space: false })
     }
 
     /// Queries a member through `send`.
-    pub async fn add(&mut self, member: String, timeout: Duration, mut send: impl AsyncFnMut(&Query) -> Result<Vec<u8>, String>) {
+    pub async fn add<E: Display>(
+        &mut self,
+        member: String,
+        timeout: Duration,
+        mut send: impl AsyncFnMut(&Query) -> Result<Vec<u8>, E>,
+    ) {
         let (args, query, _) = &self.request;
         let (mut load, mut error) = (None, None);
         if !args.space {
@@ -87,18 +108,18 @@ impl ClusterReport {
             let mut send = async |query: &Query| send(query).await.inspect(|_| self.has_requested_space = true);
             match poll(&Query { subject: Subject::Space, ..query.clone() }, timeout, &mut send).await {
                 Ok((report, age_ms)) => self.space = Some(MemberSpace { member: member.clone(), age_ms, report }),
-                Err(reason) => error = Some(reason),
+                Err(reason) => error = Some(reason.to_string()),
             }
         }
         self.members.push(MemberReport { member, load, error });
     }
 
-    pub fn add_failure(&mut self, member: String, reason: String) {
-        self.members.push(MemberReport { member, load: None, error: Some(reason) });
+    pub fn add_failure(&mut self, member: String, reason: impl Display) {
+        self.members.push(MemberReport { member, load: None, error: Some(format!("{reason:#}")) });
     }
 
     /// Prints the report, and warns about missing members. Fails if a requested part is missing entirely.
-    pub fn print(&self, as_json: bool) -> Result<(), String> {
+    pub fn print(&self, as_json: bool) -> Result<(), ReportError> {
         if as_json {
             cli::println!("{}", serde_json::to_string(self).expect("a report is valid JSON"));
         } else {
@@ -107,7 +128,7 @@ impl ClusterReport {
         let failure = |member: &MemberReport| Some(format!("\n  {}: {}", member.member, member.error.as_ref()?));
         let (failures, args) = (self.members.iter().filter_map(failure).collect::<String>(), &self.request.0);
         if !args.load && self.space.is_none() || !args.space && self.loads().next().is_none() {
-            return Err(format!("cannot get the usage{failures}"));
+            return Err(ReportError::Incomplete { failures });
         }
         if !failures.is_empty() {
             cli::eprintln!("Warning: the report omits these members{failures}");
@@ -165,8 +186,11 @@ impl ClusterReport {
         });
         let tables = [
             self.load_table("client", &details, &total, &|report| report.clients.iter().map(client_lines).collect()),
-            self.load_table("host", &details, &total, &|report| report.hosts.iter().map(client_lines).collect())
-                .filter(|_| has_shared_host),
+            if has_shared_host {
+                self.load_table("host", &details, &total, &|report| report.hosts.iter().map(client_lines).collect())
+            } else {
+                None
+            },
             self.load_table(prefix_heading, &[], &total, &|report| report.prefixes.iter().map(prefix_lines).collect()),
         ];
         let tables = tables.into_iter().flatten().collect::<Vec<_>>().join("\n");

@@ -1,8 +1,9 @@
 //! The noisy client and the huge prefix in the verdict.
 
-use crate::query::{Query, Subject, poll};
+use crate::query::{PollError, Query, Subject, poll};
 use health::{MemberFacts, Share};
 use serde::{Deserialize, Serialize};
+use std::fmt::Display;
 use std::time::Duration;
 
 /// Minimum size of a huge prefix, unless a quarter of the quota is less.
@@ -42,13 +43,13 @@ pub fn needs_names(facts: &MemberFacts, needs_prefix: bool) -> bool {
 
 /// Adds the names to a member's facts, if the member accepts the caller as an administrator. `needs_prefix` is cleared once a member
 /// has responded about the space, which is the same on all.
-pub async fn name_dominants(
+pub async fn name_dominants<E: Display>(
     facts: &mut MemberFacts,
     needs_prefix: &mut bool,
     timeout: Duration,
-    mut send: impl AsyncFnMut(&Query) -> Result<Vec<u8>, String>,
+    mut send: impl AsyncFnMut(&Query) -> Result<Vec<u8>, E>,
 ) {
-    let named = |result: Result<(Vec<Dominant>, u64), String>| {
+    let named = |result: Result<(Vec<Dominant>, u64), PollError<E>>| {
         result.ok()?.0.pop().map(|dominant| Share { name: Some(dominant.name.clone()), ..dominant.anonymous() })
     };
     if facts.busiest_client.is_some()

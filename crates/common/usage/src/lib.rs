@@ -23,11 +23,11 @@ mod sampling;
 mod space;
 
 pub use cache::DataVersion;
-pub use command::{ClusterReport, TopArgs};
+pub use command::{ClusterReport, ReportError, TopArgs};
 pub use dominant::{Dominant, name_dominants, needs_names};
 pub use load::{ClientLoad, Load, LoadReport};
 pub use member::Usage;
 pub use prefixes::{KEY_BYTES_MAX, KeySyntax, Row, VisibleLength};
-pub use query::{NOT_AUTHORIZED, Query, ROUTE, Response, Subject, VIRTUAL_NODE};
+pub use query::{NOT_AUTHORIZED, Query, QueryError, ROUTE, Response, Subject, VIRTUAL_NODE};
 pub use sampling::{Sampled, SampledRequest, sample};
 pub use space::{Space, SpaceReport, SpaceScan};

@@ -141,7 +141,7 @@ pub(crate) fn noisy_client(samples: &[WeightedSample]) -> Option<Dominant> {
     let candidates: Vec<_> = hosts.iter().flat_map(|host| [clients(host), users(host), vec![host.clone()]]).flatten().collect();
     candidates.iter().find_map(|group| {
         let own = sum(group);
-        let keyed_connections = || distinct(group, |sample| sample.client.filter(|_| !sample.key.is_empty()));
+        let keyed_connections = || distinct(group, |sample| if sample.key.is_empty() { None } else { sample.client });
         let by_requests = own.requests >= NOISY_SHARE_MIN * total.requests
             && (own.requests >= NOISY_REQUESTS_MIN || keyed_connections() >= NOISY_CONNECTIONS_MIN);
         if !by_requests && own.bytes < NOISY_BYTES_MIN.max(NOISY_SHARE_MIN * total.bytes) {

@@ -59,7 +59,9 @@ impl Usage {
                 (self.load(now, query).map(|load| redact(load.report(self.syntax, query.limit, visible))).json(), None)
             }
             Subject::NoisyClient => {
-                (Response::current(Vec::from_iter(self.noisy_client(now).filter(|_| names_clients))).json(), None)
+                let client = self.noisy_client(now);
+                let visible_clients = if names_clients { Vec::from_iter(client) } else { Vec::new() };
+                (Response::current(visible_clients).json(), None)
             }
             Subject::Space => {
                 let (response, scan) = self.space(now, &query.prefix, version, Requester::Top);

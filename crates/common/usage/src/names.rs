@@ -17,16 +17,14 @@ pub(crate) fn escape(bytes: &[u8]) -> String {
     text
 }
 
-pub(crate) fn unescape(text: &str) -> Result<Vec<u8>, String> {
+/// Returns `None` if an escape is invalid.
+pub(crate) fn unescape(text: &str) -> Option<Vec<u8>> {
     let mut parts = text.split('\\');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
     for part in parts {
         let digits = part.strip_prefix('x').and_then(|rest| rest.get(..2)).filter(|digits| !digits.starts_with('+'));
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        bytes.push(
-            byte.ok_or_else(|| format!("invalid escape in prefix {text}: write a byte as \\xNN, and a backslash as \\x5c"))?,
-        );
+        bytes.push(u8::from_str_radix(digits?, 16).ok()?);
         bytes.extend_from_slice(&part.as_bytes()[3..]);
     }
-    Ok(bytes)
+    Some(bytes)
 }

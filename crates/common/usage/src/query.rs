@@ -62,16 +62,38 @@ pub struct Response<T> {
     pub refresh_in_ms: u64,
 }
 
+/// An invalid query.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum QueryError {
+    #[error("invalid parameter \"{pair:.64}\": expected {expected}")]
+    InvalidParameter { pair: String, expected: String },
+    #[error("the prefix has {length} bytes: shorten it to at most {PREFIX_BYTES_MAX}")]
+    PrefixTooLong { length: usize },
+}
+
+/// Why a member gave no result.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PollError<E: fmt::Display> {
+    #[error("{0:#}")]
+    Send(E),
+    #[error("no response within {seconds} s")]
+    Timeout { seconds: f64 },
+    #[error("invalid response: {0}")]
+    InvalidResponse(serde_json::Error),
+    #[error("the member is still computing after {seconds} s: repeat the command, or raise --timeout")]
+    StillComputing { seconds: f64 },
+}
+
 impl Query {
     pub fn new(subject: Subject) -> Query {
         Query { subject, prefix: Vec::new(), limit: DEFAULT_LIMIT, window_seconds: WINDOW_SECONDS_MAX }
     }
 
-    pub fn parse(text: &str) -> Result<Query, String> {
+    pub fn parse(text: &str) -> Result<Query, QueryError> {
         let mut query = Query::new(Subject::Space);
         for pair in text.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let invalid = |expected: &str| format!("invalid parameter \"{pair:.64}\": expected {expected}");
+            let invalid = |expected: &str| QueryError::InvalidParameter { pair: pair.to_owned(), expected: expected.to_owned() };
             let number = |max: u64| {
                 value.parse().ok().filter(|number| (1..=max).contains(number)).ok_or_else(|| invalid(&format!("1 to {max}")))
             };
@@ -90,10 +112,10 @@ impl Query {
     }
 }
 
-pub(crate) fn check_prefix(prefix: Vec<u8>) -> Result<Vec<u8>, String> {
+pub(crate) fn check_prefix(prefix: Vec<u8>) -> Result<Vec<u8>, QueryError> {
     match prefix.len() {
         ..=PREFIX_BYTES_MAX => Ok(prefix),
-        length => Err(format!("the prefix has {length} bytes: shorten it to at most {PREFIX_BYTES_MAX}")),
+        length => Err(QueryError::PrefixTooLong { length }),
     }
 }
 
@@ -122,25 +144,24 @@ impl<T: Serialize> Response<T> {
 }
 
 /// Repeats a query until its result is as recent as the rate limit and `timeout` permit. Returns it with its age in milliseconds.
-pub(crate) async fn poll<T: DeserializeOwned>(
+pub(crate) async fn poll<T: DeserializeOwned, E: fmt::Display>(
     query: &Query,
     timeout: Duration,
-    send: &mut impl AsyncFnMut(&Query) -> Result<Vec<u8>, String>,
-) -> Result<(T, u64), String> {
+    send: &mut impl AsyncFnMut(&Query) -> Result<Vec<u8>, E>,
+) -> Result<(T, u64), PollError<E>> {
     let (started, seconds) = (Instant::now(), timeout.as_secs_f64());
     loop {
-        let body = tokio::time::timeout(timeout, send(query)).await.map_err(|_| format!("no response within {seconds} s"))??;
+        let sent = tokio::time::timeout(timeout, send(query)).await.map_err(|_| PollError::<E>::Timeout { seconds })?;
+        let body = sent.map_err(PollError::Send)?;
         let Response { result, age_ms, refresh_in_ms } =
-            serde_json::from_slice(&body).map_err(|error| format!("invalid response: {error}"))?;
+            serde_json::from_slice(&body).map_err(PollError::<E>::InvalidResponse)?;
         let elapsed = started.elapsed();
         let is_final = u128::from(age_ms) <= elapsed.as_millis()
             || refresh_in_ms > REFRESH_WAIT_MAX_MS
             || query.subject == Subject::HugePrefix;
         match result {
             Some(result) if is_final || elapsed >= timeout => return Ok((result, age_ms)),
-            None if elapsed >= timeout => {
-                return Err(format!("the member is still computing after {seconds} s: repeat the command, or raise --timeout"));
-            }
+            None if elapsed >= timeout => return Err(PollError::StillComputing { seconds }),
             _ => tokio::time::sleep(elapsed.clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)).await,
         }
     }

@@ -24,13 +24,13 @@ const CHUNK_BYTES: usize = 1 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum GoFileError {
     #[error("could not read {}: {source}", .path.display())]
-    Io { path: PathBuf, source: io::Error },
+    Io { path: PathBuf, r#source: io::Error },
     /// The file is corrupt or not in bbolt format.
     #[error("{} {source}", .path.display())]
-    Bolt { path: PathBuf, source: BoltReadError },
+    Bolt { path: PathBuf, r#source: BoltReadError },
     /// A row cannot be decoded.
     #[error("{}: {source}", .path.display())]
-    Row { path: PathBuf, source: UnknownRow },
+    Row { path: PathBuf, r#source: UnknownRow },
     /// The bbolt file belongs to another application.
     #[error("{} is a bbolt file but not an etcd database: bucket `{KEY_BUCKET}` is missing; use a file written by `snapshot save`", .0.display())]
     NotEtcd(PathBuf),

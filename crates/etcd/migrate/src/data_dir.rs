@@ -73,8 +73,8 @@ pub fn contents(dir: &Path) -> DirContents {
 
 /// Resolves `--wal-dir`. Returns `None` if it names the default location. That includes Go etcd's default, because tools pass it
 /// explicitly.
-pub fn resolve_wal_dir(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, String> {
-    let wal_dir = std::path::absolute(wal_dir).map_err(|error| format!("--wal-dir={}: {error}", wal_dir.display()))?;
+pub fn resolve_wal_dir(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf>, WalDirError> {
+    let wal_dir = std::path::absolute(wal_dir).map_err(|error| WalDirError::Invalid { wal_dir: wal_dir.to_owned(), error })?;
     let data = resolved(data_dir);
     let Ok(relative) = resolved(&wal_dir).strip_prefix(&data).map(Path::to_owned) else { return Ok(Some(wal_dir)) };
     if ["", "log", "member/wal"].iter().any(|default_path| relative == Path::new(default_path)) {
@@ -82,12 +82,22 @@ pub fn resolve_wal_dir(data_dir: &Path, wal_dir: &Path) -> Result<Option<PathBuf
     }
     let first = relative.iter().next().unwrap_or_default();
     if MEMBER_ENTRIES.into_iter().chain(FOREIGN_ENTRIES.map(|(name, _)| name)).any(|name| name == first) {
-        let (wal_dir, data_dir) = (wal_dir.display(), data_dir.display());
-        return Err(format!(
-            "--wal-dir={wal_dir} conflicts with the member's files in {data_dir}; use a path outside the data directory"
-        ));
+        return Err(WalDirError::Conflict { wal_dir, data_dir: data_dir.to_owned() });
     }
     Ok(Some(wal_dir))
+}
+
+/// An unusable `--wal-dir`.
+#[derive(Debug, thiserror::Error)]
+pub enum WalDirError {
+    #[error("--wal-dir={}: {error}", wal_dir.display())]
+    Invalid { wal_dir: PathBuf, error: io::Error },
+    #[error(
+        "--wal-dir={} conflicts with the member's files in {}; use a path outside the data directory",
+        .wal_dir.display(),
+        .data_dir.display()
+    )]
+    Conflict { wal_dir: PathBuf, data_dir: PathBuf },
 }
 
 /// An error that prevents a member from starting on a data directory.
@@ -137,7 +147,7 @@ mod tests {
         let root = tempfile::tempdir().expect("create temp dir");
         let data = root.path().join("m1");
         std::os::unix::fs::symlink(root.path(), root.path().join("link")).expect("create symlink");
-        let resolve = |wal: &str| resolve_wal_dir(&data, &root.path().join(wal));
+        let resolve = |wal: &str| resolve_wal_dir(&data, &root.path().join(wal)).map_err(|error| error.to_string());
         for default_path in ["m1", "m1/", "m1/log", "m1/member/wal", "link/m1/member/wal"] {
             assert_eq!(resolve(default_path), Ok(None), "{default_path}");
         }

@@ -40,7 +40,7 @@ pub enum DatabaseError {
     #[error("mvcc: required revision is a future revision")]
     FutureRevision,
     #[error("could not {action} {}: {source}", .path.display())]
-    Io { action: &'static str, path: PathBuf, source: io::Error },
+    Io { action: &'static str, path: PathBuf, r#source: io::Error },
     #[error(transparent)]
     GoFile(#[from] GoFileError),
     #[error(transparent)]
@@ -62,8 +62,10 @@ impl Database {
     /// Opens a file for reading.
     pub fn open(path: &Path) -> Result<Database, DatabaseError> {
         // `member/snap/db` may be only an excerpt of the member's data file.
-        let data_dir = path.ancestors().nth(3).filter(|_| path.ends_with("member/snap/db"));
-        let path = data_dir.map_or_else(|| path.to_owned(), |data_dir| Layout::current(data_dir).data_file());
+        let path = match path.ancestors().nth(3) {
+            Some(data_dir) if path.ends_with("member/snap/db") => Layout::current(data_dir).data_file(),
+            _ => path.to_owned(),
+        };
         Database::lock(&path, |path| File::open(path), File::try_lock_shared)
     }
 

@@ -19,13 +19,25 @@ use std::time::Duration;
 pub enum ExportError {
     /// The data file cannot be read.
     #[error("{}{}", .0, salvage_hint::for_data(.0))]
-    Data(#[from] DataError),
+    Data(DataError),
     /// Writing the file or spawning the export thread failed.
     #[error("cannot write the snapshot: {0}")]
-    Io(#[from] io::Error),
+    Io(io::Error),
     /// The receiver of a streamed export read nothing within this timeout.
     #[error("the export was aborted, which happens if the receiver reads nothing for {} s", .0.as_secs())]
     Aborted(Duration),
+}
+
+impl From<DataError> for ExportError {
+    fn from(error: DataError) -> ExportError {
+        ExportError::Data(error)
+    }
+}
+
+impl From<io::Error> for ExportError {
+    fn from(error: io::Error) -> ExportError {
+        ExportError::Io(error)
+    }
 }
 
 /// The cluster's membership in the form that Go members receive.

@@ -197,7 +197,9 @@ fn build_member(
     let mut chunks = db.chunks(&mut failure)?;
     let result = blank.import_keyspace(identity, hard_state, &mut chunks, base, DataFileCacheSizes::default());
     drop(chunks);
-    failure.map_or(Ok(()), Err)?;
+    if let Some(error) = failure {
+        return Err(error.into());
+    }
     let (machine, mut target) = result?;
     assert_eq!(machine.applied(), applied, "the imported keyspace must be at the applied entry");
     if replay_base(&log)? != log.base() && !machine.has_served() && !machine.ends_with_bump() {
@@ -222,7 +224,9 @@ fn build_member(
                 if let Some(Command::ClusterVersion(version)) = decoded.command.as_ref().map(Command::inner) {
                     check_data_version(data_dir, version)?;
                 }
-                if let Some(release) = go_release.filter(|_| entry.kind == EntryKind::Command) {
+                if entry.kind == EntryKind::Command
+                    && let Some(release) = go_release
+                {
                     entry.data = codec::stamp(entry.data, release);
                 }
             }

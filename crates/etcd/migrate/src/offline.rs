@@ -33,12 +33,18 @@ pub enum OpenStoppedMemberError {
     #[error("the migration of {} was interrupted; start the member to complete it", .0.display())]
     Migrating(PathBuf),
     #[error("cannot access {}: {source}", .dir.display())]
-    Inaccessible { dir: PathBuf, source: io::Error },
+    Inaccessible { dir: PathBuf, r#source: io::Error },
     #[error("{}{}", .0, salvage_hint::for_open(.0))]
-    Open(#[from] OpenError),
+    Open(OpenError),
     /// The data directory is incomplete or ambiguous.
     #[error(transparent)]
     Layout(#[from] LayoutError),
+}
+
+impl From<OpenError> for OpenStoppedMemberError {
+    fn from(error: OpenError) -> OpenStoppedMemberError {
+        OpenStoppedMemberError::Open(error)
+    }
 }
 
 /// What a command does to the directory.

@@ -16,7 +16,13 @@ pub enum ReplayError {
     #[error("cannot decode WAL entry {position}: {reason}")]
     InvalidEntry { position: Position, reason: String },
     #[error("{}{}", .0, crate::salvage_hint::for_data(.0))]
-    Data(#[from] DataError),
+    Data(DataError),
+}
+
+impl From<DataError> for ReplayError {
+    fn from(error: DataError) -> ReplayError {
+        ReplayError::Data(error)
+    }
 }
 
 /// Applies all entries that are not yet in the data file, whether or not they are committed.
@@ -57,11 +63,15 @@ pub(crate) fn flush_if_needed(machine: &mut Machine) -> Result<(), DataError> {
 pub(crate) fn flush(machine: &mut Machine) -> Result<(), DataError> {
     loop {
         // A command that could not read a value may have had the wrong effect.
-        machine.values_mut().take_error().map_or(Ok(()), Err)?;
+        if let Some(error) = machine.values_mut().take_error() {
+            return Err(error);
+        }
         let flush = machine.flush();
         machine.values().file().write(&flush)?;
         machine.flushed();
-        machine.values_mut().take_error().map_or(Ok(()), Err)?;
+        if let Some(error) = machine.values_mut().take_error() {
+            return Err(error);
+        }
         if !machine.values().has_deferred_removals() {
             return Ok(());
         }

@@ -220,7 +220,9 @@ fn open_most_recent(
         let previous = best.as_ref().map(|&(previous, _)| previous);
         if previous.is_none_or(|previous| summaries[previous].last < summary.last) {
             best = Some((index, *store));
-            previous.map_or(Ok(()), |previous| scratch.remove(&previous.to_string()))?;
+            if let Some(previous) = previous {
+                scratch.remove(&previous.to_string())?;
+            }
         } else {
             drop(store);
             scratch.remove(&index.to_string())?;
@@ -271,5 +273,8 @@ fn create_from_chunks<E: Into<RestoreError>>(
         })
     });
     let result = blank.restore_keyspace(identity, hard_state, &mut chunks, DataFileCacheSizes::default());
-    failure.map_or(Ok(result), |error| Err(error.into()))
+    match failure {
+        Some(error) => Err(error.into()),
+        None => Ok(result),
+    }
 }

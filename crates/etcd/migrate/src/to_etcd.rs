@@ -37,7 +37,7 @@ pub enum ConversionError {
     #[error(transparent)]
     Storage(#[from] DiskError),
     #[error("{}{}", .0, salvage_hint::for_open(.0))]
-    Open(#[from] OpenError),
+    Open(OpenError),
     /// Writing the database file failed.
     #[error(transparent)]
     Export(#[from] ExportError),
@@ -51,7 +51,13 @@ pub enum ConversionError {
     )]
     PendingRestore(PathBuf),
     #[error("could not {action} {}: {source}", .path.display())]
-    Io { action: &'static str, path: PathBuf, source: io::Error },
+    Io { action: &'static str, path: PathBuf, r#source: io::Error },
+}
+
+impl From<OpenError> for ConversionError {
+    fn from(error: OpenError) -> ConversionError {
+        ConversionError::Open(error)
+    }
 }
 
 /// Converts a stopped member's data directory for Go etcd. Returns the path where Quorate's files are kept.

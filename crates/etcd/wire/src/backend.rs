@@ -21,7 +21,7 @@
 pub(crate) mod auth;
 mod contents;
 
-pub use contents::{BackendStateWithoutKeys, UnknownRow, key_row};
+pub use contents::{BackendStateWithoutKeys, RowError, UnknownRow, key_row};
 
 use crate::buckets::{ConfState, alarm, number};
 use crate::json::{self, Member};

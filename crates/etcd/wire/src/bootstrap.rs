@@ -57,7 +57,7 @@ pub enum InitialClusterError {
         /// The member name.
         name: String,
         /// The parse error.
-        source: UrlError,
+        r#source: UrlError,
     },
     /// A duplicate URL.
     #[error("{url} is listed for both {first:?} and {second:?}: peer URLs must be unique")]

@@ -12,7 +12,7 @@ pub enum Malformed {
         /// The message name in etcd's .proto files.
         message_type: &'static str,
         /// The decoder's error.
-        source: prost::DecodeError,
+        r#source: prost::DecodeError,
     },
 
     /// Invalid JSON.

@@ -19,7 +19,7 @@ mod to_json;
 mod to_text;
 mod wire;
 
-pub use from_json::from_json;
+pub use from_json::{JsonError, from_json};
 pub use list_items::count_list_items;
 pub use schema::{MessageType, MethodDescriptor};
 pub use to_json::{JsonForm, to_json};

@@ -21,7 +21,7 @@ pub use writer::{FIRST_SEGMENT, WalSegmentWriter};
 use crate::pb::raftpb;
 use bytes::Bytes;
 use consensus::{Entry, EntryKind, HardState, NodeId, Position};
-use prost::Message;
+use prost::{DecodeError, Message};
 use std::io::{self, Read};
 
 /// Size of an atomic disk write (minSectorSize).
@@ -61,15 +61,42 @@ pub enum Record {
 pub enum WalError {
     /// An IO error.
     #[error("cannot be read: {0}")]
-    Disk(#[from] io::Error),
+    Disk(io::Error),
     /// A corrupt record.
     #[error("is corrupt at byte {offset}: {reason}")]
     Corrupt {
         /// The byte offset of the record.
         offset: u64,
-        /// A description of the corruption.
-        reason: String,
+        /// What is wrong with the record.
+        reason: RecordError,
     },
+}
+
+impl From<io::Error> for WalError {
+    fn from(error: io::Error) -> WalError {
+        WalError::Disk(error)
+    }
+}
+
+/// Why a record is invalid.
+#[derive(Debug, thiserror::Error)]
+pub enum RecordError {
+    #[error("record extends past the end of the file")]
+    PastEnd,
+    #[error("invalid record: {0}")]
+    Envelope(DecodeError),
+    #[error(transparent)]
+    Contents(#[from] DecodeError),
+    #[error("the segment does not begin with a checksum")]
+    NoInitialChecksum,
+    #[error("segment checksum does not match the previous segment")]
+    SegmentChecksumMismatch,
+    #[error("checksum mismatch")]
+    ChecksumMismatch,
+    #[error("entry {position} has unsupported type {kind}")]
+    UnsupportedEntry { position: Position, kind: u32 },
+    #[error("unknown record type {0}")]
+    UnknownType(i64),
 }
 
 /// Reads one segment sequentially.
@@ -128,8 +155,8 @@ impl<R: Read> SegmentReader<R> {
         SegmentReader { source, length, offset: 0, is_last }
     }
 
-    fn corrupt(&self, reason: impl Into<String>) -> WalError {
-        WalError::Corrupt { offset: self.offset, reason: reason.into() }
+    fn corrupt(&self, reason: RecordError) -> WalError {
+        WalError::Corrupt { offset: self.offset, reason }
     }
 
     /// Returns the next record with its padding, and its unpadded length. Returns `None` at the end of the segment.
@@ -148,7 +175,7 @@ impl<R: Read> SegmentReader<R> {
         let padding = if length >> 63 == 1 { length >> 56 & 7 } else { 0 };
         if record + padding > remaining - LENGTH_BYTES {
             // Go truncates such a record too (repair.go).
-            return if self.is_last { Ok(None) } else { Err(self.corrupt("record extends past the end of the file")) };
+            return if self.is_last { Ok(None) } else { Err(self.corrupt(RecordError::PastEnd)) };
         }
         let mut bytes = vec![0; (record + padding) as usize];
         self.source.read_exact(&mut bytes)?;
@@ -188,29 +215,29 @@ impl WalReader {
     }
 
     /// Returns `None` for a checksum record.
-    fn decode(&mut self, bytes: &[u8]) -> Result<Option<Record>, String> {
-        let RawRecord { kind, checksum, data } = RawRecord::decode(bytes).map_err(|error| format!("invalid record: {error}"))?;
+    fn decode(&mut self, bytes: &[u8]) -> Result<Option<Record>, RecordError> {
+        let RawRecord { kind, checksum, data } = RawRecord::decode(bytes).map_err(RecordError::Envelope)?;
         let (checksum, data) = (checksum.unwrap_or(0), data.unwrap_or_default());
         let kind = kind.unwrap_or(0);
         if kind == kind::CHECKSUM {
             // The oldest remaining segment continues a deleted one, so its initial checksum cannot be verified.
             if self.checksum.is_some_and(|previous| previous != checksum) {
-                return Err("segment checksum does not match the previous segment".to_owned());
+                return Err(RecordError::SegmentChecksumMismatch);
             }
             self.checksum = Some(checksum);
             return Ok(None);
         }
-        let sum = crc32c::crc32c_append(self.checksum.ok_or("the segment does not begin with a checksum")?, &data);
+        let sum = crc32c::crc32c_append(self.checksum.ok_or(RecordError::NoInitialChecksum)?, &data);
         if sum != checksum {
-            return Err("checksum mismatch".to_owned());
+            return Err(RecordError::ChecksumMismatch);
         }
-        let record = decode_record(kind, data).map_err(|error| error.to_string())?;
+        let record = decode_record(kind, data)?;
         self.checksum = Some(sum);
         Ok(Some(record))
     }
 }
 
-fn decode_record(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::Error>> {
+fn decode_record(kind: i64, data: Bytes) -> Result<Record, RecordError> {
     Ok(match kind {
         kind::OWNER => {
             let Metadata { member, cluster } = Metadata::decode(data)?;
@@ -222,7 +249,7 @@ fn decode_record(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::E
             let kind = match entry.r#type.unwrap_or(0) {
                 0 => EntryKind::Command,
                 1 => EntryKind::Configuration,
-                other => return Err(format!("entry {position} has unsupported type {other}").into()),
+                other => return Err(RecordError::UnsupportedEntry { position, kind: other }),
             };
             Record::Entry(Entry { position, kind, data: entry.data.unwrap_or_default() })
         }
@@ -235,7 +262,7 @@ fn decode_record(kind: i64, data: Bytes) -> Result<Record, Box<dyn std::error::E
             let SnapshotRecord { index, term, .. } = SnapshotRecord::decode(data)?;
             Record::Snapshot(Position::new(term.unwrap_or(0), index.unwrap_or(0)))
         }
-        other => return Err(format!("unknown record type {other}").into()),
+        other => return Err(RecordError::UnknownType(other)),
     })
 }
 

@@ -104,7 +104,7 @@ fn watch_event(event: &WatchEvent, prev_kv: bool) -> mvccpb::Event {
             (mvccpb::event::EventType::Delete, kv)
         }
     };
-    let previous = event.prev_kv.clone().filter(|_| prev_kv);
+    let previous = if prev_kv { event.prev_kv.clone() } else { None };
     mvccpb::Event { r#type: kind.into(), kv: Some(kv.into()), prev_kv: previous.map(Into::into) }
 }
 

@@ -101,7 +101,9 @@ fn every_method_matches_protobuf_json_mapping() {
 
 #[test]
 fn error_includes_field_and_expected_type() {
-    let error = |text: &str| from_json(MessageType::by_name("etcdserverpb.TxnRequest").unwrap(), text.as_bytes()).unwrap_err();
+    let error = |text: &str| {
+        from_json(MessageType::by_name("etcdserverpb.TxnRequest").unwrap(), text.as_bytes()).unwrap_err().to_string()
+    };
     let lease = error(r#"{"success":[{"requestPut":{"lease":"soon"}}]}"#);
     assert!(lease.contains("expected a signed 64-bit integer for lease at line 1"), "{lease}");
     assert!(error(r#"{"success":{}}"#).contains("expected a list for success"));
@@ -131,7 +133,7 @@ fn accepts_input_of_both_gateway_versions() {
         (r#"{"lease":"-9.007199254740993e15"}"#, r#"{"lease":-9007199254740993}"#),
         (r#"{"value":"MQ==","version":0}"#, r#"{"value":"MQ=="}"#),
     ] {
-        assert_eq!(parse(spelling), Ok(parse(canonical).unwrap()), "{spelling}");
+        assert_eq!(parse(spelling).expect(spelling), parse(canonical).unwrap(), "{spelling}");
     }
     for invalid in [r#"{"lease":"1.5"}"#, r#"{"lease":"1e99"}"#, r#"{"lease":".-1e2"}"#, r#"{"key":[256]}"#] {
         assert!(parse(invalid).is_err(), "{invalid}");
@@ -145,7 +147,8 @@ fn unknown_enum_name_is_rejected() {
             let Kind::Enum(kind) = field.kind() else { continue };
             for name in [&kind.default_value().name().to_lowercase(), "", "1"] {
                 let text = json!({ field.name(): if field.is_list() { json!([name]) } else { json!(name) } }).to_string();
-                let error = from_json(MessageType::by_name(message.full_name()).unwrap(), text.as_bytes()).unwrap_err();
+                let error =
+                    from_json(MessageType::by_name(message.full_name()).unwrap(), text.as_bytes()).unwrap_err().to_string();
                 assert!(error.contains(kind.default_value().name()), "{text}: {error}");
             }
         }

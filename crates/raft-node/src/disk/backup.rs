@@ -28,7 +28,9 @@ pub(crate) fn write_backup(path: &Path, captured: CapturedSnapshot, shared: &Sha
         captured.data.write_to(&mut buffered).and_then(|()| buffered.flush())
     };
     // The state machine may have ignored the disk's error.
-    output.error.map_or(Ok(()), Err)?;
+    if let Some(error) = output.error {
+        return Err(error);
+    }
     written.map_err(|error| NodeError::StateMachine(format!("cannot write a snapshot: {error}")))?;
     writer.finish()?;
 

@@ -42,6 +42,28 @@ pub(crate) struct Metadata {
     pub(crate) address_hints: BTreeMap<u64, String>,
 }
 
+/// Why a peer's metadata is rejected. In the messages, "it" is the peer.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PeerRejection {
+    #[error("it runs on a copy of the directory from before member {0} moved; stop it")]
+    StaleCopy(u64),
+    #[error("it knows that this member has moved to another address")]
+    Moved,
+    #[error("it has another history, because one side was recovered or restored; stop the members of the abandoned side")]
+    OtherLineage,
+    #[error(
+        "it belongs to another cluster, bootstrapped with {theirs:.500} instead of {ours}; give all initial members the same peers, \
+         and start later members with the join option"
+    )]
+    OtherCluster { theirs: String, ours: String },
+    #[error("it knows member {0} with another data directory; replace a member that lost its data under a new id")]
+    OtherDirectory(u64),
+    #[error("it is member {0}; check the address")]
+    OtherMember(u64),
+    #[error("{0}")]
+    Other(Stranger),
+}
+
 impl Metadata {
     pub(crate) fn new(id: u64, founders: BTreeMap<u64, String>) -> Metadata {
         let dir_id = DirId::new(random_u64()).expect("random_u64 is not 0");
@@ -112,13 +134,13 @@ impl Metadata {
     }
 
     /// Checks that `peer` is the member `expected` of this cluster. Returns the metadata with everything that it adds.
-    pub(crate) fn merge(&self, peer: &Metadata, expected: NodeId) -> Result<Metadata, String> {
+    pub(crate) fn merge(&self, peer: &Metadata, expected: NodeId) -> Result<Metadata, PeerRejection> {
         let dir_ids = self.verify(peer, expected)?;
         if peer.moves.is_behind(&self.moves, peer.id) {
-            return Err(format!("it runs on a copy of the directory from before member {} moved; stop it", peer.id));
+            return Err(PeerRejection::StaleCopy(peer.id));
         }
         if self.moves.is_behind(&peer.moves, self.id) {
-            return Err("it knows that this member has moved to another address".to_owned());
+            return Err(PeerRejection::Moved);
         }
 
         let mut merged = self.with_roster(&peer.roster);
@@ -130,13 +152,13 @@ impl Metadata {
     }
 
     /// Compares the histories, and returns the directory ids of both.
-    fn verify(&self, peer: &Metadata, expected: NodeId) -> Result<DirIds, String> {
+    fn verify(&self, peer: &Metadata, expected: NodeId) -> Result<DirIds, PeerRejection> {
         let committed = self.with_roster(&peer.roster).roster.committed_dir_ids();
         let own = self.identity().with_committed(&committed);
         let mut claim = Claim::new(peer.identity().with_committed(&committed));
         claim.sender.history.dir_ids = own.relevant_dir_ids(&claim.sender, |id| self.is_founder(id));
 
-        own.verify(&claim, expected, &[]).map_err(|stranger| self.explain(&stranger, peer))?;
+        own.verify(&claim, expected, &[]).map_err(|stranger| self.explain(stranger, peer))?;
         Ok(own.history.dir_ids.merge(&claim.sender.history.dir_ids).expect("the histories are verified"))
     }
 
@@ -178,24 +200,13 @@ impl Metadata {
         self.founders.iter().map(|(id, address)| format!("{id}={address}")).collect::<Vec<_>>().join(",")
     }
 
-    fn explain(&self, stranger: &Stranger, peer: &Metadata) -> String {
+    fn explain(&self, stranger: Stranger, peer: &Metadata) -> PeerRejection {
         match stranger {
-            _ if self.founders == peer.founders && self.lineage != peer.lineage => {
-                "it has another history, because one side was recovered or restored; stop the members of the abandoned side"
-                    .to_owned()
-            }
-            Stranger::OtherCluster => format!(
-                "it belongs to another cluster, bootstrapped with {:.500} instead of {}; give all initial members the same peers, \
-                 and start later members with the join option",
-                peer.founder_list(),
-                self.founder_list()
-            ),
-            Stranger::Diverged(mismatch) => format!(
-                "it knows member {} with another data directory; replace a member that lost its data under a new id",
-                mismatch.member.0
-            ),
-            Stranger::OtherMember(member) => format!("it is member {}; check the address", member.0),
-            _ => stranger.to_string(),
+            _ if self.founders == peer.founders && self.lineage != peer.lineage => PeerRejection::OtherLineage,
+            Stranger::OtherCluster => PeerRejection::OtherCluster { theirs: peer.founder_list(), ours: self.founder_list() },
+            Stranger::Diverged(mismatch) => PeerRejection::OtherDirectory(mismatch.member.0),
+            Stranger::OtherMember(member) => PeerRejection::OtherMember(member.0),
+            other => PeerRejection::Other(other),
         }
     }
 }

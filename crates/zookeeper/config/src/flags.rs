@@ -11,6 +11,7 @@ mod running;
 mod script;
 
 use super::error::{ConfigError, KeySource};
+use super::system_properties::PropertyError;
 use cli::text;
 pub use running::{find_java_servers, read_from_process};
 pub use script::UNKNOWN;
@@ -145,9 +146,12 @@ fn without_stray_quotes(word: VariableValueWord) -> VariableValueWord {
 }
 
 impl SystemPropertyFlag {
-    /// The value, or an error message with the flag's location.
-    pub fn resolved_value(&self) -> Result<String, String> {
-        self.unresolvable_reason().map_or_else(|| Ok(self.value.clone()), |reason| Err(format!("{}: {reason}", self.location)))
+    /// The value, unless it cannot be determined without running the flag's script.
+    pub fn resolved_value(&self) -> Result<String, PropertyError> {
+        match self.unresolvable_reason() {
+            Some(reason) => Err(PropertyError::Unresolvable { location: self.location.clone(), reason }),
+            None => Ok(self.value.clone()),
+        }
     }
 
     /// Returns an error message if the flag's value cannot be determined without running its script.

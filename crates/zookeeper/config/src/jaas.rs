@@ -11,7 +11,7 @@
 mod locate;
 
 use super::error::{ConfigError, KeySource};
-use super::system_properties::SystemProperties;
+use super::system_properties::{PropertyError, SystemProperties};
 use cli::text;
 use std::path::{Path, PathBuf};
 
@@ -152,10 +152,13 @@ impl Reader<'_> {
         }
     }
 
-    fn expand(&self, value: String) -> Result<String, String> {
-        let Some(properties) = self.properties.filter(|_| !value.is_empty()) else { return Ok(value) };
+    fn expand(&self, value: String) -> Result<String, PropertyError> {
+        let Some(properties) = self.properties else { return Ok(value) };
+        if value.is_empty() {
+            return Ok(value);
+        }
         let expanded = properties.expand(&value)?;
-        if expanded.is_empty() { Err(format!("{value} expands to an empty value")) } else { Ok(expanded) }
+        if expanded.is_empty() { Err(PropertyError::EmptyExpansion(value)) } else { Ok(expanded) }
     }
 
     fn symbol(&mut self, symbol: char, description: &str) -> Result<(), ConfigError> {

@@ -5,6 +5,7 @@
 
 mod syntax;
 
+use super::error::ConfigError;
 use super::process::{current_command, env_var};
 use super::tls_keys::KeyLookup;
 use kerberos::{MEMORY_FILE_PREFIX, MemoryFile};
@@ -31,7 +32,7 @@ pub enum Krb5Conf {
 
 impl Krb5Conf {
     /// Merges the settings of several clients. Returns `None` if the library already has the result.
-    pub fn find<K: KeyLookup>(sides: &[&K]) -> Result<Option<Krb5Conf>, String> {
+    pub fn find<K: KeyLookup>(sides: &[&K]) -> Result<Option<Krb5Conf>, ConfigError> {
         let current = env_var(VARIABLE);
         if current.as_ref().is_some_and(|path| path.starts_with(MEMORY_FILE_PREFIX) && Path::new(path).exists()) {
             return Ok(None);
@@ -49,7 +50,7 @@ impl Krb5Conf {
     }
 
     /// Executes this process again. Returns only on failure.
-    pub fn apply(self) -> String {
+    pub fn apply(self) -> ConfigError {
         let exec = |path: &str| current_command().map_or_else(|error| error, |mut program| program.env(VARIABLE, path).exec());
         let error = match self {
             Krb5Conf::Files(files) => exec(&files),
@@ -58,12 +59,14 @@ impl Krb5Conf {
                 file.map_or_else(|error| error, |file| exec(&file.path()))
             }
         };
-        format!("cannot pass the Kerberos settings to the library by re-executing with {VARIABLE} in the environment: {error}")
+        ConfigError::Validation(format!(
+            "cannot pass the Kerberos settings to the library by re-executing with {VARIABLE} in the environment: {error}"
+        ))
     }
 }
 
 /// The library would silently ignore a missing file. Java needs none if the properties name the realm and its KDCs.
-pub fn check_file(values: &impl KeyLookup) -> Result<(), super::error::ConfigError> {
+pub fn check_file(values: &impl KeyLookup) -> Result<(), ConfigError> {
     match std::fs::File::open(values.text(KRB5_CONF)) {
         Err(error) if !values.text(KRB5_CONF).is_empty() && values.text(KRB5_REALM).is_empty() => {
             Err(values.invalid(KRB5_CONF, &format!("is not readable: {error}")))
@@ -82,12 +85,12 @@ fn java_file() -> Option<String> {
 }
 
 /// `kdcs` are separated by colons. A number is the port of the host before it.
-fn from_properties(realm: &str, kdcs: &str) -> Result<String, String> {
+fn from_properties(realm: &str, kdcs: &str) -> Result<String, ConfigError> {
     if realm.is_empty() || kdcs.is_empty() {
         return Ok(String::new());
     }
     if realm.contains(|character: char| character.is_whitespace() || "[]{}=".contains(character)) {
-        return Err(format!("invalid {KRB5_REALM} {realm:?}: expected a realm, such as EXAMPLE.COM"));
+        return Err(ConfigError::Validation(format!("invalid {KRB5_REALM} {realm:?}: expected a realm, such as EXAMPLE.COM")));
     }
     let words = kdcs.split(|character: char| character == ':' || character.is_whitespace()).filter(|word| !word.is_empty());
     let lines = words.map(|word| if word.parse::<u16>().is_ok() { format!(":{word}") } else { format!("\nkdc = {word}") });

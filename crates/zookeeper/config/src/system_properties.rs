@@ -1,18 +1,36 @@
 //! The JVM's system properties, and the expansion of `${name}` in its security configuration (JDK: `PropertyExpander`).
 
+use crate::error::{ConfigError, KeySource};
 use std::collections::BTreeMap;
 
 /// Values by name. An error explains why a value cannot be determined without running a script.
 #[derive(Clone, Debug, Default)]
-pub struct SystemProperties(BTreeMap<String, Result<String, String>>);
+pub struct SystemProperties(BTreeMap<String, Result<String, PropertyError>>);
+
+/// Why a property has no usable value.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum PropertyError {
+    #[error("{location}: {reason}")]
+    Unresolvable { location: KeySource, reason: String },
+    #[error("cannot expand ${{{0}}}: set -D{0}=VALUE in JVMFLAGS")]
+    Undefined(String),
+    #[error("{0} expands to an empty value")]
+    EmptyExpansion(String),
+}
+
+impl From<PropertyError> for ConfigError {
+    fn from(error: PropertyError) -> ConfigError {
+        ConfigError::Validation(error.to_string())
+    }
+}
 
 impl SystemProperties {
-    pub fn define(&mut self, name: String, value: Result<String, String>) {
+    pub fn define(&mut self, name: String, value: Result<String, PropertyError>) {
         self.0.insert(name, value);
     }
 
     /// Defines a property unless it already has a value.
-    pub fn define_default(&mut self, name: &str, value: Result<String, String>) {
+    pub fn define_default(&mut self, name: &str, value: Result<String, PropertyError>) {
         self.0.entry(name.to_owned()).or_insert(value);
     }
 
@@ -39,12 +57,12 @@ impl SystemProperties {
         }
     }
 
-    pub fn get(&self, name: &str) -> Result<Option<String>, String> {
+    pub fn get(&self, name: &str) -> Result<Option<String>, PropertyError> {
         self.0.get(name).cloned().transpose()
     }
 
     /// Replaces `${name}` and `${/}`, without recursion. `${{…}}` and an unclosed `${` stay as they are.
-    pub fn expand(&self, mut text: &str) -> Result<String, String> {
+    pub fn expand(&self, mut text: &str) -> Result<String, PropertyError> {
         let mut expanded = String::new();
         while let Some((before, after)) = text.split_once("${") {
             let is_literal = after.starts_with('{');
@@ -53,10 +71,7 @@ impl SystemProperties {
             match name {
                 _ if is_literal => expanded.extend(["${", name, "}}"]),
                 "/" => expanded.push('/'),
-                _ => {
-                    expanded +=
-                        &self.get(name)?.ok_or_else(|| format!("cannot expand ${{{name}}}: set -D{name}=VALUE in JVMFLAGS"))?
-                }
+                _ => expanded += &self.get(name)?.ok_or_else(|| PropertyError::Undefined(name.to_owned()))?,
             }
             text = rest;
         }

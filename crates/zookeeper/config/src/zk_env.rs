@@ -18,7 +18,7 @@ pub const DEBIAN_CONFIG_DIR: &str = "/etc/zookeeper/conf";
 /// Sources the files and restarts `program` with `arguments`. `is_explicit` means that the operator named `config_dir`.
 ///
 /// Returns only if there are no files, or bash cannot run.
-pub fn source_files(program: &str, config_dir: &Path, is_explicit: bool, arguments: &[String]) -> Result<(), String> {
+pub fn source_files(program: &str, config_dir: &Path, is_explicit: bool, arguments: &[String]) -> Result<(), ConfigError> {
     let bin_dir = bin_dir(program);
     let debian = (!is_explicit && config_dir == Path::new(DEBIAN_CONFIG_DIR)).then(|| config_dir.join("environment"));
     let installed = ["../libexec/zkEnv.sh", "zkEnv.sh"].map(|name| bin_dir.join(name));
@@ -36,7 +36,7 @@ pub fn source_files(program: &str, config_dir: &Path, is_explicit: bool, argumen
         .env(SOURCED, if is_explicit { EXPLICIT } else { "default" })
         .exec();
     if error.kind() != std::io::ErrorKind::NotFound {
-        return Err(format!("cannot run bash to source the environment files: {error}"));
+        return Err(ConfigError::Validation(format!("cannot run bash to source the environment files: {error}")));
     }
     eprintln!("quorate: bash is not installed: ignoring zkEnv.sh, and reading only JVM flags from zookeeper-env.sh and java.env");
     Ok(())
@@ -58,7 +58,10 @@ fn unsourced(dir: Option<&Path>) -> Option<&Path> {
 }
 
 fn flag_variable(name: &str) -> Option<String> {
-    env_var(name).filter(|_| name != "ZOOCFGDIR" || env_var(SOURCED).is_none())
+    if name == "ZOOCFGDIR" && env_var(SOURCED).is_some() {
+        return None;
+    }
+    env_var(name)
 }
 
 /// Whether both paths resolve to one existing directory.

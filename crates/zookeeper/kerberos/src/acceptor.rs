@@ -2,7 +2,8 @@
 
 use crate::library::{Context, Credential, CredentialUsage, Library, Name};
 use crate::{
-    Initiator, KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, TOKEN_BYTES_MAX, replay_cache, strip_layer_header,
+    GssError, Initiator, KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, TOKEN_BYTES_MAX, replay_cache,
+    strip_layer_header,
 };
 
 /// Accepts tickets for one principal.
@@ -99,7 +100,7 @@ impl Acceptor {
     }
 }
 
-fn credential(library: Library, name: Option<&Name>, keytab: &str) -> Result<Credential, String> {
+fn credential(library: Library, name: Option<&Name>, keytab: &str) -> Result<Credential, GssError> {
     let replay_cache = replay_cache::substitute();
     let store: Vec<_> = [(c"keytab", keytab)].into_iter().chain(replay_cache.as_deref().map(|name| (c"rcache", name))).collect();
     library.credential(name, CredentialUsage::Accept, &store).map(|(credential, _)| credential)

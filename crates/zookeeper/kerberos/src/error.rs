@@ -33,17 +33,42 @@ pub enum KerberosError {
     Gss {
         /// Describes the failed operation.
         context: String,
-        /// The library's error message.
-        reason: String,
+        /// The cause.
+        reason: GssError,
     },
     /// The peer violated the protocol.
     #[error("{0}")]
     Protocol(&'static str),
 }
 
+/// Why a GSS-API call failed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum GssError {
+    /// The library's message, verbatim.
+    #[error("{0}")]
+    Status(String),
+    #[error("the ticket has expired")]
+    Expired,
+    #[error("file name contains a NUL byte")]
+    NulInFileName,
+    #[error("principal name is not valid UTF-8")]
+    NameNotUtf8,
+}
+
+/// An invalid rule for short names. The message is a sentence fragment that follows the name of the setting.
+#[derive(Debug, thiserror::Error)]
+pub enum RuleError {
+    #[error("has an invalid rule at {rest}: expected DEFAULT or a rule such as RULE:[1:$1@$0](.*@REALM)s/@.*//")]
+    Syntax { rest: String },
+    #[error("must have a number from 0 to {parts} after each $ in [{head}]")]
+    Template { head: String, parts: usize },
+    #[error("has an invalid regular expression {pattern}: {error}")]
+    Pattern { pattern: String, error: Box<fancy_regex::Error> },
+}
+
 impl KerberosError {
     /// Returns a closure for `map_err` that adds `context` to a library error.
-    pub(crate) fn gss(context: impl Into<String>) -> impl FnOnce(String) -> KerberosError {
+    pub(crate) fn gss(context: impl Into<String>) -> impl FnOnce(GssError) -> KerberosError {
         |reason| KerberosError::Gss { context: context.into(), reason }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::library::{Context, Credential, CredentialUsage, Library, Name};
 use crate::names::canonical_name;
-use crate::{KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, strip_layer_header};
+use crate::{GssError, KerberosError, KeytabPathAndPrincipal, NO_SECURITY_LAYER, strip_layer_header};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -86,7 +86,10 @@ impl Initiator {
 
     /// Returns the error that a login would fail with now, if it can be determined without the KDC.
     pub fn credential_error(&self) -> Option<KerberosError> {
-        let cache = self.cache.as_ref().filter(|_| self.keys.is_none())?;
+        if self.keys.is_some() {
+            return None;
+        }
+        let cache = self.cache.as_ref()?;
         Library::get().and_then(|library| cache.credential(library)).err()
     }
 
@@ -175,7 +178,7 @@ impl ExternalTicketCache {
         let name = self.principal.as_ref().map(|principal| library.name(principal)).transpose().map_err(gss_error())?;
         let store = cache_name.map(|cache_name| (c"ccache", cache_name));
         match library.credential(name.as_ref(), CredentialUsage::Initiate, store.as_slice()).map_err(gss_error())? {
-            (_, 0) => Err(gss_error()("the ticket has expired".to_owned())),
+            (_, 0) => Err(gss_error()(GssError::Expired)),
             (credential, _) => Ok(credential),
         }
     }

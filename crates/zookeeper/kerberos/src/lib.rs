@@ -25,7 +25,7 @@ mod pattern;
 mod replay_cache;
 
 pub use acceptor::{Acceptor, Authenticated, HandshakeStep, ServerHandshake};
-pub use error::KerberosError;
+pub use error::{GssError, KerberosError, RuleError};
 pub use initiator::{ClientHandshake, Initiator, Renewal};
 pub use keytab::KeytabPathAndPrincipal;
 pub use memory_file::{MEMORY_FILE_PREFIX, MemoryFile};

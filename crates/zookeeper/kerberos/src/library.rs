@@ -5,12 +5,10 @@
 //! - A handle is null or was created by the library. It has a single owner, which releases it on drop.
 //! - The library only reads borrowed input, and retains no pointer to it after the call.
 //! - The library allocates the contents of a [`GssOutputBuffer`]. They are copied and then released.
-//!
-//! Errors are the library's messages, verbatim.
 
 mod functions;
 
-use crate::KerberosError;
+use crate::{GssError, KerberosError};
 use functions::{Buffer, CredentialStore, Functions, Handle, KeyValueElement, MinorStatus, Oid, OidSet};
 use std::ffi::{CStr, CString, c_int};
 use std::ptr::{null, null_mut};
@@ -54,13 +52,13 @@ pub(crate) enum CredentialUsage {
 impl Library {
     /// Returns the library, loading it on first use.
     pub(crate) fn get() -> Result<Library, KerberosError> {
-        static LOADED: OnceLock<Result<Functions, String>> = OnceLock::new();
+        static LOADED: OnceLock<Result<Functions, KerberosError>> = OnceLock::new();
         let loaded = LOADED.get_or_init(|| Functions::load(c"libgssapi_krb5.so.2"));
-        loaded.as_ref().map(Library).map_err(|reason| KerberosError::LibraryUnavailable(reason.clone()))
+        loaded.as_ref().map(Library).map_err(KerberosError::clone)
     }
 
     /// Imports a principal name. Uses the default realm if the name has none.
-    pub(crate) fn name(self, text: &str) -> Result<Name, String> {
+    pub(crate) fn name(self, text: &str) -> Result<Name, GssError> {
         let (mut imported, mut canonical) = (Name(self, null_mut()), Name(self, null_mut()));
         // SAFETY: see the module documentation, which also covers all calls below.
         self.call(|minor| unsafe {
@@ -76,9 +74,9 @@ impl Library {
         name: Option<&Name>,
         usage: CredentialUsage,
         store: &[(&CStr, &str)],
-    ) -> Result<(Credential, u32), String> {
+    ) -> Result<(Credential, u32), GssError> {
         let values: Result<Vec<CString>, _> = store.iter().map(|(_, value)| CString::new(*value)).collect();
-        let values = values.map_err(|_| "file name contains a NUL byte")?;
+        let values = values.map_err(|_| GssError::NulInFileName)?;
         let entries =
             store.iter().zip(&values).map(|((key, _), value)| KeyValueElement { key: key.as_ptr(), value: value.as_ptr() });
         let entries: Vec<KeyValueElement> = entries.collect();
@@ -128,7 +126,7 @@ impl Library {
     }
 
     /// Calls a GSS-API function. Returns `true` on completion, and `false` if another token is needed.
-    fn call(self, function: impl FnOnce(MinorStatus) -> u32) -> Result<bool, String> {
+    fn call(self, function: impl FnOnce(MinorStatus) -> u32) -> Result<bool, GssError> {
         const MAJOR: c_int = 1;
         const MINOR: c_int = 2;
         let mut minor = 0;
@@ -136,10 +134,10 @@ impl Library {
             COMPLETE => Ok(true),
             CONTINUE_NEEDED => Ok(false),
             // The minor status is more specific. Its message is thread-local and valid until the next failure.
-            major => Err(self
-                .status_message(minor, MINOR)
-                .or_else(|| self.status_message(major, MAJOR))
-                .unwrap_or(format!("status {major:#x}"))),
+            major => {
+                let message = self.status_message(minor, MINOR).or_else(|| self.status_message(major, MAJOR));
+                Err(GssError::Status(message.unwrap_or_else(|| format!("status {major:#x}"))))
+            }
         }
     }
 
@@ -158,17 +156,17 @@ impl Library {
 
 impl Name {
     /// `service/host@REALM`.
-    pub(crate) fn text(&self) -> Result<String, String> {
+    pub(crate) fn text(&self) -> Result<String, GssError> {
         let (library, mut text) = (self.0, self.0.output());
         library.call(|minor| unsafe { (library.0.gss_display_name)(minor, self.1, &mut text.1, null_mut()) })?;
-        String::from_utf8(text.bytes()).map_err(|_| "principal name is not valid UTF-8".to_owned())
+        String::from_utf8(text.bytes()).map_err(|_| GssError::NameNotUtf8)
     }
 }
 
 impl Context {
     /// Runs an initiator step. Returns the token to send and whether the context is established. The first step may block on the
     /// KDC.
-    pub(crate) fn initiate(&mut self, credential: &Credential, target: &Name, token: &[u8]) -> Result<(Vec<u8>, bool), String> {
+    pub(crate) fn initiate(&mut self, credential: &Credential, target: &Name, token: &[u8]) -> Result<(Vec<u8>, bool), GssError> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
         let (initiate, mechanism) = (library.0.gss_init_sec_context, oid(KERBEROS));
         let is_established = library.call(|minor| unsafe {
@@ -192,7 +190,7 @@ impl Context {
     }
 
     /// Runs an acceptor step. Returns the token to send and, once the context is established, the client's name.
-    pub(crate) fn accept(&mut self, credential: &Credential, token: &[u8]) -> Result<(Vec<u8>, Option<Name>), String> {
+    pub(crate) fn accept(&mut self, credential: &Credential, token: &[u8]) -> Result<(Vec<u8>, Option<Name>), GssError> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
         let (accept, mut client) = (library.0.gss_accept_sec_context, Name(library, null_mut()));
         let is_established = library.call(|minor| unsafe {
@@ -214,7 +212,7 @@ impl Context {
     }
 
     /// Signs a message.
-    pub(crate) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, String> {
+    pub(crate) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, GssError> {
         let (library, mut output) = (self.0, self.0.output());
         library.call(|minor| unsafe {
             (library.0.gss_wrap)(minor, self.1, 0, 0, &input_buffer(message), null_mut(), &mut output.1)
@@ -223,7 +221,7 @@ impl Context {
     }
 
     /// Verifies a token signed by the peer and returns its message.
-    pub(crate) fn unwrap(&mut self, token: &[u8]) -> Result<Vec<u8>, String> {
+    pub(crate) fn unwrap(&mut self, token: &[u8]) -> Result<Vec<u8>, GssError> {
         let (library, mut output, none) = (self.0, self.0.output(), null_mut());
         library
             .call(|minor| unsafe { (library.0.gss_unwrap)(minor, self.1, &input_buffer(token), &mut output.1, none, none) })?;

@@ -6,7 +6,7 @@
 //! ```
 
 use crate::library::Library;
-use crate::{KerberosError, pattern};
+use crate::{KerberosError, RuleError, pattern};
 use fancy_regex::Regex;
 
 /// `service@REALM` or `service/host@REALM`.
@@ -64,8 +64,8 @@ impl<'a> Principal<'a> {
 }
 
 impl NameRules {
-    /// Parses a list of rules. The error is a sentence fragment that follows the name of the setting.
-    pub fn parse(text: &str, default_realm: String) -> Result<NameRules, String> {
+    /// Parses a list of rules.
+    pub fn parse(text: &str, default_realm: String) -> Result<NameRules, RuleError> {
         let (mut rest, mut rules) = (text.trim(), Vec::new());
         while !rest.is_empty() {
             let (rule, tail) = NameRule::parse(rest)?;
@@ -85,17 +85,16 @@ impl NameRules {
 
 impl NameRule {
     /// Parses the first rule in `text`, and returns it with the remaining input.
-    fn parse(text: &str) -> Result<(NameRule, &str), String> {
+    fn parse(text: &str) -> Result<(NameRule, &str), RuleError> {
         if let Some(rest) = text.strip_prefix("DEFAULT") {
             return Ok((NameRule::Default, rest));
         }
-        let invalid_rule =
-            || format!("has an invalid rule at {text}: expected DEFAULT or a rule such as RULE:[1:$1@$0](.*@REALM)s/@.*//");
+        let invalid_rule = || RuleError::Syntax { rest: text.to_owned() };
         let (head, mut rest) = text.strip_prefix("RULE:[").and_then(|rest| rest.split_once(']')).ok_or_else(invalid_rule)?;
         let (parts, template) = head.split_once(':').ok_or_else(invalid_rule)?;
         let parts: usize = parts.parse().map_err(|_| invalid_rule())?;
         if expand_template(template, |number| (number <= parts).then_some("")).is_none() {
-            return Err(format!("must have a number from 0 to {parts} after each $ in [{head}]"));
+            return Err(RuleError::Template { head: head.to_owned(), parts });
         }
         let (mut filter, mut substitution) = (None, None);
         if let Some((inner, tail)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
@@ -115,7 +114,10 @@ impl NameRule {
             return (principal.realm == default_realm).then(|| principal.service.to_owned());
         };
         let values: Vec<&str> = [principal.realm, principal.service].into_iter().chain(principal.host).collect();
-        let name = expand_template(template, |number| values.get(number).copied()).filter(|_| values.len() - 1 == *parts)?;
+        if values.len() - 1 != *parts {
+            return None;
+        }
+        let name = expand_template(template, |number| values.get(number).copied())?;
         if filter.as_ref().is_some_and(|filter| !filter.is_match(&name).unwrap_or(false)) {
             return None;
         }
@@ -130,8 +132,11 @@ impl NameRule {
             output += &name[copied..matched.start()];
             output += &replacement(to, captures.len(), |reference| group(reference).map_or("", |group| group.as_str()));
             copied = matched.end();
+            if !global {
+                break;
+            }
             let step = if matched.start() < copied { Some(0) } else { name[copied..].chars().next().map(char::len_utf8) };
-            next = step.filter(|_| *global).map(|step| copied + step);
+            next = step.map(|step| copied + step);
         }
         Some(output + &name[copied..])
     }
@@ -203,7 +208,7 @@ mod tests {
             ("RULE:[1:$1](*)", "invalid regular expression *"),
             ("RULE:[1:$1]s/a/b", "invalid rule at RULE:[1:$1]s/a/b"),
         ] {
-            let error = NameRules::parse(text, String::new()).expect_err(text);
+            let error = NameRules::parse(text, String::new()).expect_err(text).to_string();
             assert!(error.contains(expected), "{text}: {error}");
         }
     }

@@ -1,5 +1,6 @@
 //! Java's regular expressions (`java.util.regex.Pattern`), translated where the library's syntax differs.
 
+use crate::RuleError;
 use fancy_regex::Regex;
 use std::fmt::Write as _;
 use std::iter::Peekable;
@@ -10,18 +11,18 @@ const POSIX_CLASSES: [&str; 13] =
     ["Lower", "Upper", "ASCII", "Alpha", "Digit", "Alnum", "Punct", "Graph", "Print", "Blank", "Cntrl", "XDigit", "Space"];
 
 /// Compiles a pattern that matches anywhere in a text.
-pub(crate) fn compile(pattern: &str) -> Result<Regex, String> {
+pub(crate) fn compile(pattern: &str) -> Result<Regex, RuleError> {
     build(pattern, &translate(pattern))
 }
 
 /// Compiles a pattern that must match an entire text (Java: `Matcher.matches`).
-pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, String> {
+pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, RuleError> {
     compile(pattern)?;
     build(pattern, &format!("^(?:{})$", translate(pattern)))
 }
 
-fn build(pattern: &str, translated: &str) -> Result<Regex, String> {
-    Regex::new(translated).map_err(|error| format!("has an invalid regular expression {pattern}: {error}"))
+fn build(pattern: &str, translated: &str) -> Result<Regex, RuleError> {
+    Regex::new(translated).map_err(|error| RuleError::Pattern { pattern: pattern.to_owned(), error: Box::new(error) })
 }
 
 fn translate(pattern: &str) -> String {

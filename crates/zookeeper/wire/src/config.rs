@@ -21,9 +21,10 @@ mod unreadable;
 mod wildcards;
 
 pub use address::HostPort;
-pub use membership::{ensemble_from_membership, ensemble_from_txn, ensemble_state, membership, read_membership};
+pub use membership::{MembershipError, ensemble_from_membership, ensemble_from_txn, ensemble_state, membership, read_membership};
 pub use reconfig::{reconfigure, reconfigure_single_address};
-pub use server::{QuorumAndElectionAddress, Server};
+pub use server::{QuorumAndElectionAddress, Server, ServerError};
+pub use text::EnsembleError;
 pub use unreadable::{UnreadableMembership, check_announced, check_logged, check_snapshot};
 
 use consensus::{Configuration, Hierarchy, NodeId};

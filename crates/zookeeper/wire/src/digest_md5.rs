@@ -48,43 +48,65 @@ pub struct ComputedDigestResponse {
     pub reply: String,
 }
 
+/// Why a response is rejected. The message is for the operator.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum DigestError {
+    #[error("digest response is too long")]
+    TooLong,
+    #[error("malformed digest response")]
+    Malformed,
+    #[error("nonce does not match the challenge")]
+    WrongNonce,
+    #[error("realm or digest-uri does not match this service")]
+    WrongService,
+    #[error("unsupported qop: ZooKeeper does not support SASL signing or encryption")]
+    UnsupportedQop,
+    #[error("digest response has no username")]
+    NoUsername,
+    #[error("digest response has no cnonce")]
+    NoClientNonce,
+    #[error("unknown user")]
+    UnknownUser,
+    #[error("incorrect password")]
+    IncorrectPassword,
+}
+
 impl Service {
     /// Builds a challenge. The nonce must be unpredictable and used only once.
     pub fn challenge(&self, nonce: &str) -> String {
         format!("realm=\"{}\",nonce=\"{nonce}\",charset=utf-8,algorithm=md5-sess", self.realm)
     }
 
-    /// Verifies the response to the challenge with `nonce`. `password` looks up a user's password. The error is a message for the
-    /// operator.
+    /// Verifies the response to the challenge with `nonce`. `password` looks up a user's password.
     pub fn verify<'a>(
         &self,
         nonce: &str,
         received: &[u8],
         password: impl FnOnce(&str) -> Option<&'a str>,
-    ) -> Result<AuthenticatedUser, &'static str> {
+    ) -> Result<AuthenticatedUser, DigestError> {
         if received.len() > RESPONSE_BYTES_MAX {
-            return Err("digest response is too long");
+            return Err(DigestError::TooLong);
         }
-        let received = Directives::read(received).ok_or("malformed digest response")?;
+        let received = Directives::read(received).ok_or(DigestError::Malformed)?;
         if received.get("nonce") != Some(nonce.as_bytes()) {
-            return Err("nonce does not match the challenge");
+            return Err(DigestError::WrongNonce);
         }
         let uri = received.get("digest-uri").unwrap_or_default();
         if received.get("realm") != Some(self.realm.as_bytes()) || !uri.eq_ignore_ascii_case(self.uri().as_bytes()) {
-            return Err("realm or digest-uri does not match this service");
+            return Err(DigestError::WrongService);
         }
         if received.get("qop").is_some_and(|protection| protection != b"auth") {
-            return Err("unsupported qop: ZooKeeper does not support SASL signing or encryption");
+            return Err(DigestError::UnsupportedQop);
         }
         let is_utf8 = received.get("charset").is_some();
-        let user = received.get("username").map(|name| text(name, is_utf8)).ok_or("digest response has no username")?;
-        let client_nonce = received.get("cnonce").ok_or("digest response has no cnonce")?;
-        let password = password(&user).ok_or("unknown user")?;
+        let user = received.get("username").map(|name| text(name, is_utf8)).ok_or(DigestError::NoUsername)?;
+        let client_nonce = received.get("cnonce").ok_or(DigestError::NoClientNonce)?;
+        let password = password(&user).ok_or(DigestError::UnknownUser)?;
         let input = DigestInput { service: self, nonce: nonce.as_bytes(), client_nonce, user: &user, password };
         let (response, reply) = input.compute(uri, received.get("authzid"));
         // A constant-time comparison is unnecessary: both digests depend on a single-use nonce.
         if received.get("response") != Some(response.as_bytes()) {
-            return Err("incorrect password");
+            return Err(DigestError::IncorrectPassword);
         }
         Ok(AuthenticatedUser { user, reply: format!("rspauth={reply}") })
     }
@@ -207,7 +229,7 @@ mod tests {
     const RESPONSE: &str = "charset=utf-8,username=\"bob\",realm=\"zk-sasl-md5\",nonce=\"Pbpj1oshNOgRlKqgdEHNYBA4YFvSYVufgUhIPvFh\",nc=00000001,cnonce=\"OrApypwDM9QtFGDYovmSiIw3Y+fpojFJX205E8LJ\",digest-uri=\"zookeeper/zk-sasl-md5\",maxbuf=65536,response=c4878a9559cd3b9dccb0da77b31cf0ba,qop=auth,authzid=\"bob\"";
     const REPLY: &str = "rspauth=6265d8b6bdd78cbbb5190c7d949c3aa0";
 
-    fn verify_response(response: &str) -> Result<AuthenticatedUser, &'static str> {
+    fn verify_response(response: &str) -> Result<AuthenticatedUser, DigestError> {
         CLIENTS.verify(NONCE, response.as_bytes(), |user| (user == "bob").then_some("bobsecret"))
     }
 
@@ -246,7 +268,7 @@ mod tests {
         }
         let (wrong, invalid) =
             (CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| Some("x")), CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| None));
-        assert_eq!((wrong, invalid), (Err("incorrect password"), Err("unknown user")));
+        assert_eq!((wrong, invalid), (Err(DigestError::IncorrectPassword), Err(DigestError::UnknownUser)));
     }
 
     #[test]
@@ -266,9 +288,9 @@ mod tests {
                 .map(|verified| (verified.user, verified.reply == response.reply))
         };
         assert_eq!(authenticate("a\"b\\c", "s€cret"), Ok(("a\"b\\c".to_owned(), true)));
-        assert_eq!(authenticate("a", "x"), Err("incorrect password"));
+        assert_eq!(authenticate("a", "x"), Err(DigestError::IncorrectPassword));
         assert_eq!(SERVERS.respond(b"rspauth=1", "c", "a", "b"), None);
         let response = SERVERS.respond(SERVERS.challenge("n1").as_bytes(), "c", "a", "b").expect("valid challenge");
-        assert_eq!(CLIENTS.verify("n1", &response.text, |_| Some("b")), Err("realm or digest-uri does not match this service"));
+        assert_eq!(CLIENTS.verify("n1", &response.text, |_| Some("b")), Err(DigestError::WrongService));
     }
 }

@@ -1,5 +1,6 @@
 //! Explains why a target cannot be restored, and names the states that can, each with its timeline.
 
+use super::RestoreError;
 use crate::format::ReadError;
 use archivist::{Catalog, Missing, Moment, Product, Range, SegmentReader, TimeError};
 use std::collections::BTreeSet;
@@ -44,11 +45,11 @@ pub(super) fn nearest(catalog: &Catalog, points: impl IntoIterator<Item = Point>
     }
 }
 
-pub(super) fn explain_outside(catalog: &Catalog, point: u64) -> String {
+pub(super) fn explain_outside(catalog: &Catalog, point: u64) -> RestoreError {
     let ranges = catalog.ranges();
     let before = ranges.iter().map(Point::last_of).filter(|it| it.moment.point < point).max_by_key(|it| it.moment.point);
     let after = ranges.iter().map(Point::first_of).filter(|it| it.moment.point > point).min_by_key(|it| it.moment.point);
-    format!("{} is outside the archive{}", catalog.product().point(point), nearest(catalog, before.into_iter().chain(after)))
+    RestoreError::Outside { target: catalog.product().point(point), nearest: nearest(catalog, before.into_iter().chain(after)) }
 }
 
 pub(super) fn explain_time(
@@ -56,9 +57,10 @@ pub(super) fn explain_time(
     time_ms: u64,
     error: TimeError<ReadError>,
     reader: &mut impl SegmentReader,
-) -> String {
+) -> RestoreError {
+    // Search no further in an archive that is unavailable.
     if let TimeError::Read(ReadError::Unavailable(error), _) = error {
-        return error;
+        return error.into();
     }
 
     let candidates = points_near(catalog, time_ms, reader);
@@ -67,16 +69,11 @@ pub(super) fn explain_time(
 
     let time = Moment { time_ms, point: 0 }.time();
     match error {
-        TimeError::Outside(_) => format!("{time} is outside the archive{nearest}"),
-        TimeError::Unknown(..) => format!(
-            "the times of the writes around {time} are unknown, because the uploading member was stopped, lagged, had no leader or \
-             had a wrong clock{nearest}. Restore one of them, or any between them, by its number and --timeline"
-        ),
-        TimeError::Ambiguous(_) => format!(
-            "{time} is ambiguous, because the clock of the uploading member or of the archive was wrong, or two timelines \
-             overlap{nearest}. Restore one by its number and --timeline"
-        ),
-        TimeError::Read(ReadError::Damaged(error) | ReadError::Unavailable(error), _) => error + &nearest,
+        TimeError::Outside(_) => RestoreError::Outside { target: time, nearest },
+        TimeError::Unknown(..) => RestoreError::UnknownTime { time, nearest },
+        TimeError::Ambiguous(_) => RestoreError::AmbiguousTime { time, nearest },
+        TimeError::Read(ReadError::Damaged(damage), _) => RestoreError::Damaged { damage: vec![damage], nearest },
+        TimeError::Read(ReadError::Unavailable(error), _) => error.into(),
     }
 }
 

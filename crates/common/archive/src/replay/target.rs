@@ -1,9 +1,9 @@
 //! Finds the run and the entry at which a restore ends.
 
-use super::Machine;
 use super::nearest::{Point, explain_outside, explain_time, nearest};
+use super::{Machine, RestoreError};
+use crate::Store;
 use crate::format::{ReadError, read_segment};
-use crate::{Result, Store};
 use archivist::{BaseName, Catalog, Origin, Range, Run, Segment, SegmentName, SegmentReader};
 use consensus::{Entry, Position};
 use std::collections::BTreeMap;
@@ -33,7 +33,11 @@ struct Reader<'a> {
 }
 
 impl Target {
-    pub(super) fn resolve<'a, M: Machine>(self, store: &dyn Store, catalog: &'a Catalog) -> Result<(&'a Run, Stop)> {
+    pub(super) fn resolve<'a, M: Machine>(
+        self,
+        store: &dyn Store,
+        catalog: &'a Catalog,
+    ) -> Result<(&'a Run, Stop), RestoreError> {
         match self {
             Target::Time(time_ms) => {
                 let mut reader = Reader { store, time_ms: M::time_ms };
@@ -49,7 +53,10 @@ impl Target {
 
     /// A warning if `restored` precedes the end that was requested.
     pub(super) fn lost_end(self, catalog: &Catalog, restored: Point) -> Option<String> {
-        let end = Point::unrestorable_end(catalog).filter(|_| self == Target::Latest)?;
+        if self != Target::Latest {
+            return None;
+        }
+        let end = Point::unrestorable_end(catalog)?;
         Some(format!(
             "the result is {}, but the cluster had archived up to {}. The later segments are missing; if this archive is a copy, \
              copy them and restore again",
@@ -73,7 +80,7 @@ impl Stop {
 impl SegmentReader for Reader<'_> {
     type Error = ReadError;
 
-    fn read(&mut self, name: &SegmentName) -> std::result::Result<Segment, ReadError> {
+    fn read(&mut self, name: &SegmentName) -> Result<Segment, ReadError> {
         read_segment(self.store, name)
     }
 
@@ -86,20 +93,19 @@ impl SegmentReader for Reader<'_> {
     }
 }
 
-fn last_run(catalog: &Catalog) -> Result<&Run> {
+fn last_run(catalog: &Catalog) -> Result<&Run, RestoreError> {
     if let Some(run) = catalog.runs().last().filter(|run| !run.bases.is_empty()) {
         return Ok(run);
     }
 
-    let end = Point::unrestorable_end(catalog).ok_or("the archive has no log yet; try again after the cluster's first write")?;
-    Err(format!(
-        "the archive ends with {}, but the base snapshot or a segment before it is missing or still being uploaded{}",
-        end.describe(catalog.product()),
-        nearest(catalog, catalog.ranges().last().map(Point::last_of))
-    ))
+    let end = Point::unrestorable_end(catalog).ok_or(RestoreError::NoLog)?;
+    Err(RestoreError::NoBase {
+        end: end.describe(catalog.product()),
+        nearest: nearest(catalog, catalog.ranges().last().map(Point::last_of)),
+    })
 }
 
-fn run_with(catalog: &Catalog, point: u64) -> Result<&Run> {
+fn run_with(catalog: &Catalog, point: u64) -> Result<&Run, RestoreError> {
     let run = catalog.runs().iter().rfind(|run| run.range().is_some_and(|range| contains(&range, point)));
     let run = run.ok_or_else(|| explain_outside(catalog, point))?;
 
@@ -131,17 +137,13 @@ fn continues_legacy(catalog: &Catalog, timeline: u64) -> bool {
         && !ranges.iter().any(|range| range.timeline <= timeline && range.origin == Some(Origin::Recovery))
 }
 
-fn explain_ambiguity(catalog: &Catalog, point: u64, timelines: &[u64]) -> String {
+fn explain_ambiguity(catalog: &Catalog, point: u64, timelines: &[u64]) -> RestoreError {
     let ranges = catalog.ranges();
     let choice = |timeline: &u64| match ranges.iter().find(|range| range.timeline == *timeline && contains(range, point)) {
         Some(range) => format!("--timeline {timeline} (from {} to {})", range.first.time(), range.last.time()),
         None => format!("--timeline {timeline} (which cannot restore it)"),
     };
-    format!(
-        "{} is ambiguous: several timelines have it, and their data may differ. Add {}",
-        catalog.product().point(point),
-        timelines.iter().map(choice).collect::<Vec<_>>().join(" or ")
-    )
+    RestoreError::AmbiguousPoint { point: catalog.product().point(point), choices: timelines.iter().map(choice).collect() }
 }
 
 fn contains(range: &Range, point: u64) -> bool {

@@ -2,8 +2,8 @@
 //! ordinary endpoints, and does not read the AWS CLI's `addressing_style`.
 
 use super::endpoints;
+use super::error::ConfigError;
 use super::variables::Variables;
-use crate::Result;
 use http::Uri;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ pub(super) fn configure(
     bucket: &str,
     variables: &Variables,
     warnings: &mut Vec<String>,
-) -> Result<AmazonS3Builder> {
+) -> Result<AmazonS3Builder, ConfigError> {
     let endpoint = endpoints::s3(variables)?;
     // AWS's FIPS endpoints need the bucket in the host name.
     let is_virtual = is_virtual(variables, warnings)?.unwrap_or(endpoints::is_s3_fips(variables)?);
@@ -27,9 +27,7 @@ pub(super) fn configure(
     if variables.endpoint().is_none() && variables.boolean("AWS_S3_EXPRESS")? == Some(true) {
         let region = variables.get("AWS_REGION").unwrap_or(endpoints::DEFAULT_REGION);
         if endpoint != format!("https://s3.{region}.amazonaws.com") {
-            return Err(
-                "AWS_S3_EXPRESS supports neither FIPS, dual-stack nor other partitions; use an ordinary bucket".to_owned()
-            );
+            return Err(ConfigError::NoExpressEndpoint);
         }
         return Ok(builder);
     }
@@ -39,7 +37,7 @@ pub(super) fn configure(
         return Ok(builder);
     }
 
-    let uri: Uri = endpoint.parse().map_err(|error| format!("invalid AWS_ENDPOINT_URL: {error}"))?;
+    let uri: Uri = endpoint.parse().map_err(ConfigError::EndpointSyntax)?;
     let host = uri.host().unwrap_or_default();
     if host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok() || bucket.contains(|it: char| it.is_ascii_uppercase()) {
         let setting = if variables.has(IS_VIRTUAL) { IS_VIRTUAL.to_owned() } else { format!("{STYLE} or addressing_style") };
@@ -53,12 +51,12 @@ pub(super) fn configure(
     Ok(builder.with_config(Key::S3Endpoint, url))
 }
 
-fn is_virtual(variables: &Variables, warnings: &mut Vec<String>) -> Result<Option<bool>> {
+fn is_virtual(variables: &Variables, warnings: &mut Vec<String>) -> Result<Option<bool>, ConfigError> {
     let by_style = match variables.get(STYLE) {
         None | Some("auto") => None,
         Some("path") => Some(false),
         Some("virtual") => Some(true),
-        Some(other) => return Err(format!("invalid {STYLE} or addressing_style {other:?}: expected virtual, path or auto")),
+        Some(other) => return Err(ConfigError::invalid(&format!("{STYLE} or addressing_style"), other, "virtual, path or auto")),
     };
     let by_flag = variables.boolean(IS_VIRTUAL)?;
 

@@ -1,7 +1,6 @@
 //! An archive in a directory.
 
-use super::{Store, Version, digest};
-use crate::Result;
+use super::{Store, StoreError, Version, digest};
 use archivist::Manifest;
 use bytes::Bytes;
 use rustix::fs::{Mode, OFlags};
@@ -46,9 +45,8 @@ pub(super) struct Directory {
 struct Temporary(PathBuf);
 
 impl Directory {
-    pub(super) fn open(root: &Path, is_new: bool, member_dirs: &[PathBuf]) -> Result<Directory> {
-        let failed =
-            |error: io::Error| format!("cannot open {}: {error}; check the path, and that it is mounted", root.display());
+    pub(super) fn open(root: &Path, is_new: bool, member_dirs: &[PathBuf]) -> Result<Directory, StoreError> {
+        let failed = |error: io::Error| StoreError::OpenDirectory { root: root.to_owned(), error };
         if is_new {
             permissions::create_dir_all(root).map_err(failed)?;
         }
@@ -167,7 +165,10 @@ impl Directory {
 
     /// Durably creates a directory and its parents, but not the root.
     fn create_dir(&self, dir: &Path, make_dir: &impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
-        let Some(parent) = dir.parent().filter(|_| dir != self.root && !dir.is_dir()) else { return Ok(()) };
+        let Some(parent) = dir.parent() else { return Ok(()) };
+        if dir == self.root || dir.is_dir() {
+            return Ok(());
+        }
         self.create_dir(parent, make_dir)?;
         match make_dir(dir) {
             Ok(()) => {
@@ -236,40 +237,44 @@ impl Directory {
         }
     }
 
-    fn error(&self, action: &str, name: &str, error: &io::Error) -> String {
-        format!("cannot {action} {}: {error}", self.root.join(name).display())
+    fn error(&self, action: &'static str, name: &str, error: io::Error) -> StoreError {
+        StoreError::Directory { action, path: self.root.join(name), error }
+    }
+
+    fn write_error(&self, error: io::Error) -> StoreError {
+        StoreError::Directory { action: "write to", path: self.root.clone(), error }
     }
 }
 
 impl Store for Directory {
-    fn put(&self, name: &str, contents: Bytes) -> Result<()> {
-        self.write(name, &contents).map_err(|error| format!("cannot write to {}: {error}", self.root.display()))
+    fn put(&self, name: &str, contents: Bytes) -> Result<(), StoreError> {
+        self.write(name, &contents).map_err(|error| self.write_error(error))
     }
 
-    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>> {
-        self.write_if(name, &contents, expected).map_err(|error| format!("cannot write to {}: {error}", self.root.display()))
+    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>, StoreError> {
+        self.write_if(name, &contents, expected).map_err(|error| self.write_error(error))
     }
 
-    fn get(&self, name: &str) -> Result<Option<Bytes>> {
-        self.read(name).map_err(|error| self.error("read", name, &error))
+    fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
+        self.read(name).map_err(|error| self.error("read", name, error))
     }
 
-    fn check_readable(&self, name: &str) -> Result<()> {
+    fn check_readable(&self, name: &str) -> Result<(), StoreError> {
         let read = self.unless_deleted(|| File::open(self.root.join(name))?.read(&mut [0; 16]));
-        read.map_err(|error| self.error("read", name, &error))?.map(drop).ok_or_else(|| format!("{name} is missing"))
+        read.map_err(|error| self.error("read", name, error))?.map(drop).ok_or_else(|| StoreError::Missing(name.to_owned()))
     }
 
-    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>> {
-        self.read_versioned(name).map_err(|error| self.error("read", name, &error))
+    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>, StoreError> {
+        self.read_versioned(name).map_err(|error| self.error("read", name, error))
     }
 
-    fn list(&self, dir: &str) -> Result<Vec<String>> {
-        self.files(dir).map_err(|error| self.error("list", dir, &error))
+    fn list(&self, dir: &str) -> Result<Vec<String>, StoreError> {
+        self.files(dir).map_err(|error| self.error("list", dir, error))
     }
 
-    fn delete(&self, name: &str) -> Result<()> {
+    fn delete(&self, name: &str) -> Result<(), StoreError> {
         let path = self.root.join(name);
-        self.unless_deleted(|| fs::remove_file(&path)).map_err(|error| self.error("delete", name, &error))?;
+        self.unless_deleted(|| fs::remove_file(&path)).map_err(|error| self.error("delete", name, error))?;
         if let Some(dir) = path.parent().filter(|&dir| dir != self.root) {
             // This succeeds only if the directory is empty.
             let _ = fs::remove_dir(dir);
@@ -359,7 +364,7 @@ mod tests {
     fn conditional_write_notices_another_writer_and_outlasts_a_paused_one() {
         let (_dir, store) = open();
         let first = store.put_if("manifest", "1".into(), None).unwrap().unwrap();
-        assert_eq!(store.put_if("manifest", "other".into(), None), Ok(None));
+        assert_eq!(store.put_if("manifest", "other".into(), None).unwrap(), None);
 
         let paused = store.lock().unwrap();
         let start = Instant::now();
@@ -367,8 +372,8 @@ mod tests {
         assert!(start.elapsed() >= LOCK_TIMEOUT);
         drop(paused);
 
-        assert_eq!(store.put_if("manifest", "other".into(), Some(&first)), Ok(None));
-        assert_eq!(store.get_versioned("manifest"), Ok(Some((Bytes::from("2"), second))));
+        assert_eq!(store.put_if("manifest", "other".into(), Some(&first)).unwrap(), None);
+        assert_eq!(store.get_versioned("manifest").unwrap(), Some((Bytes::from("2"), second)));
         assert_eq!(store.files(TEMPORARY_DIR).unwrap(), [LOCK_FILE]);
     }
 
@@ -376,7 +381,7 @@ mod tests {
     fn root_is_never_removed_or_recreated_and_its_absence_is_an_error() {
         let (_dir, store) = open();
         store.delete("manifest").unwrap();
-        assert_eq!(store.get("manifest"), Ok(None));
+        assert_eq!(store.get("manifest").unwrap(), None);
 
         fs::remove_dir(&store.root).unwrap();
         assert!(store.put_if("manifest", "1".into(), None).is_err());
@@ -392,7 +397,7 @@ mod tests {
                 store.put(name, "x".into()).unwrap();
                 assert!(store.list("log").unwrap().iter().any(|listed| listed == name));
                 store.delete(name).unwrap();
-                assert_eq!(store.get(name), Ok(None));
+                assert_eq!(store.get(name).unwrap(), None);
                 store.list("log").unwrap();
             }
         };
@@ -408,11 +413,11 @@ mod tests {
         store.put("log/0/a", "x".into()).unwrap();
         store.put("log/0/b", "x".into()).unwrap();
         store.reserve_bytes = Some(u64::MAX);
-        assert!(store.put("log/0/c", "x".into()).unwrap_err().contains("left to the member"));
+        assert!(store.put("log/0/c", "x".into()).unwrap_err().to_string().contains("left to the member"));
 
         for name in ["marks/a", "marks/a", "log/0/a"] {
             store.put(name, Bytes::new()).unwrap();
-            assert_eq!(store.get(name), Ok(Some(Bytes::new())));
+            assert_eq!(store.get(name).unwrap(), Some(Bytes::new()));
         }
         store.put("manifest", "1".into()).unwrap();
         assert!(store.put_if("manifest", "2".into(), Some(&Version(digest(b"1")))).unwrap().is_some());
@@ -445,9 +450,9 @@ mod tests {
         let mut listed = store.list("marks").unwrap();
         listed.sort();
         assert_eq!(listed, names);
-        assert_eq!(store.list("other"), Ok(Vec::new()));
-        assert_eq!(store.check_readable("marks/d"), Err("marks/d is missing".to_owned()));
-        assert!(store.check_readable("marks/0").unwrap_err().starts_with("cannot read"));
+        assert_eq!(store.list("other").unwrap(), Vec::<String>::new());
+        assert_eq!(store.check_readable("marks/d").unwrap_err().to_string(), "marks/d is missing");
+        assert!(store.check_readable("marks/0").unwrap_err().to_string().starts_with("cannot read"));
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! The addresses of S3, STS and the instance metadata service, as the AWS SDKs select them. The S3 library knows
 //! neither the other partitions nor the FIPS and dual-stack endpoints.
 
+use super::error::ConfigError;
 use super::variables::Variables;
-use crate::Result;
 use http::Uri;
 
 pub(super) const DEFAULT_REGION: &str = "us-east-1";
@@ -34,7 +34,7 @@ struct Aws<'a> {
 }
 
 /// Applies `AWS_IGNORE_CONFIGURED_ENDPOINT_URLS`, and reports the variables that others override.
-pub(super) fn select(variables: &mut Variables, warnings: &mut Vec<String>) -> Result<()> {
+pub(super) fn select(variables: &mut Variables, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     if variables.boolean("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")? == Some(true) {
         for name in S3_VARIABLES.into_iter().chain(STS_VARIABLES) {
             if variables.remove(name) {
@@ -59,25 +59,25 @@ pub(super) fn select(variables: &mut Variables, warnings: &mut Vec<String>) -> R
 }
 
 /// Without the bucket.
-pub(super) fn s3(variables: &Variables) -> Result<String> {
+pub(super) fn s3(variables: &Variables) -> Result<String, ConfigError> {
     if let Some(url) = configured(variables, &S3_VARIABLES)? {
         return Ok(url);
     }
 
     let Aws { region, domain, is_fips, is_dual_stack, .. } = Aws::new(variables)?;
     if is_fips && region.starts_with("cn-") {
-        return Err(format!("the region {region} has no FIPS endpoint for S3; unset {USE_FIPS}"));
+        return Err(ConfigError::NoFipsEndpoint { region: region.to_owned() });
     }
     let service = if is_fips { "s3-fips" } else { "s3" };
     let stack = if is_dual_stack { ".dualstack" } else { "" };
     Ok(format!("https://{service}{stack}.{region}.{domain}"))
 }
 
-pub(super) fn is_s3_fips(variables: &Variables) -> Result<bool> {
+pub(super) fn is_s3_fips(variables: &Variables) -> Result<bool, ConfigError> {
     Ok(variables.endpoint().is_none() && Aws::new(variables)?.is_fips)
 }
 
-pub(super) fn sts(variables: &Variables) -> Result<String> {
+pub(super) fn sts(variables: &Variables) -> Result<String, ConfigError> {
     if let Some(url) = configured(variables, &STS_VARIABLES)? {
         return Ok(url);
     }
@@ -90,11 +90,11 @@ pub(super) fn sts(variables: &Variables) -> Result<String> {
     Ok(format!("https://{service}.{region}.{domain}"))
 }
 
-pub(super) fn instance_metadata(variables: &Variables, warnings: &mut Vec<String>) -> Result<String> {
+pub(super) fn instance_metadata(variables: &Variables, warnings: &mut Vec<String>) -> Result<String, ConfigError> {
     let default = match variables.get(METADATA_MODE) {
         Some(mode) if mode.eq_ignore_ascii_case("ipv6") => "http://[fd00:ec2::254]",
         Some(mode) if !mode.eq_ignore_ascii_case("ipv4") => {
-            return Err(format!("invalid {METADATA_MODE} {mode:?}: expected IPv4 or IPv6"));
+            return Err(ConfigError::invalid(METADATA_MODE, mode, "IPv4 or IPv6"));
         }
         _ => "http://169.254.169.254",
     };
@@ -108,20 +108,20 @@ pub(super) fn instance_metadata(variables: &Variables, warnings: &mut Vec<String
 }
 
 /// The value of the first variable that is set. The error omits it, because it may contain credentials.
-fn configured(variables: &Variables, names: &[&str]) -> Result<Option<String>> {
+fn configured(variables: &Variables, names: &[&str]) -> Result<Option<String>, ConfigError> {
     let Some((name, url)) = names.iter().find_map(|name| Some((name, variables.get(name)?))) else { return Ok(None) };
     let is_url = url.parse::<Uri>().is_ok_and(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
     if !is_url || !url.is_ascii() || url.contains(['@', '?', '#']) {
-        return Err(format!("{name} must be a URL without credentials, such as https://example.com:9000"));
+        return Err(ConfigError::InvalidEndpoint { name: (*name).to_owned() });
     }
     Ok(Some(url.trim_end_matches('/').to_owned()))
 }
 
 impl Aws<'_> {
-    fn new(variables: &Variables) -> Result<Aws<'_>> {
+    fn new(variables: &Variables) -> Result<Aws<'_>, ConfigError> {
         let region = variables.get("AWS_REGION").unwrap_or(DEFAULT_REGION);
         if !region.chars().all(|it| it.is_ascii_alphanumeric() || it == '-') {
-            return Err(format!("invalid AWS_REGION {region:?}: expected a name such as eu-west-1"));
+            return Err(ConfigError::invalid("AWS_REGION", region, "a name such as eu-west-1"));
         }
 
         let partition = PARTITIONS.into_iter().find(|(prefix, ..)| region.starts_with(prefix));
@@ -165,8 +165,8 @@ mod tests {
         ] {
             let flags = [(USE_FIPS, is_fips.to_string()), (USE_DUAL_STACK, is_dual_stack.to_string())];
             let variables = Variables::new(flags.into_iter().chain([("AWS_REGION", region.to_owned())])).unwrap();
-            assert_eq!(s3(&variables), Ok(format!("https://{s3_host}")));
-            assert_eq!(sts(&variables), Ok(format!("https://{sts_host}")));
+            assert_eq!(s3(&variables).unwrap(), format!("https://{s3_host}"));
+            assert_eq!(sts(&variables).unwrap(), format!("https://{sts_host}"));
         }
     }
 }

@@ -4,12 +4,12 @@
 //! with another key. If the backup is the same without the variable, a warning suffices.
 
 use super::clock::ServerClock;
+use super::error::ConfigError;
 use super::failure::Failure;
 use super::http::{Server, Transport};
 use super::signing::OpenSsl;
 use super::variables::Variables;
 use super::{addressing, endpoints, profile};
-use crate::Result;
 use http::Uri;
 use object_store::RetryConfig;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum, S3ConditionalPut};
@@ -21,7 +21,7 @@ pub(super) fn configure(
     mut variables: Variables,
     clock: Arc<ServerClock>,
     warnings: &mut Vec<String>,
-) -> Result<AmazonS3Builder> {
+) -> Result<AmazonS3Builder, ConfigError> {
     profile::apply(&mut variables, warnings)?;
     endpoints::select(&mut variables, warnings)?;
     check_credentials(&variables, warnings)?;
@@ -42,9 +42,7 @@ pub(super) fn configure(
         match credential_server {
             Server::Sts => builder = builder.with_config(address_key, endpoints::sts(&variables)?),
             Server::InstanceMetadata if variables.boolean("AWS_EC2_METADATA_DISABLED")? == Some(true) => {
-                return Err("no credentials: AWS_EC2_METADATA_DISABLED excludes the instance's role, and no other source is \
-                    configured; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, a web identity or AWS_PROFILE"
-                    .to_owned());
+                return Err(ConfigError::NoCredentials);
             }
             Server::InstanceMetadata => {
                 builder = builder.with_config(address_key, endpoints::instance_metadata(&variables, warnings)?);
@@ -59,7 +57,7 @@ pub(super) fn configure(
         warnings.push("AWS_CA_BUNDLE has no effect: the S3 endpoint uses http://, so nothing is encrypted in transit".to_owned());
     }
     let tls = tls::Settings { ca_file: variables.get("AWS_CA_BUNDLE").map(Into::into), ..tls::Settings::default() };
-    let tls = tls::Connector::new(tls, None).map_err(|error| format!("cannot load AWS_CA_BUNDLE: {error}"))?;
+    let tls = tls::Connector::new(tls, None).map_err(ConfigError::CaBundle)?;
 
     let builder = addressing::configure(builder, bucket, &variables, warnings)?
         .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
@@ -71,14 +69,14 @@ pub(super) fn configure(
 
     // The library exposes its credential providers only through a client.
     let client = builder.clone().with_http_connector(Transport::new(credential_server, tls.clone())).build();
-    let credentials = client.map_err(|error| Failure::from(error).message)?.credentials().clone();
+    let credentials = client.map_err(|error| ConfigError::Client(Failure::from(error)))?.credentials().clone();
     Ok(builder.with_credentials(credentials).with_http_connector(Transport::new(Server::S3(clock), tls)))
 }
 
-fn check_credentials(variables: &Variables, warnings: &mut Vec<String>) -> Result<()> {
+fn check_credentials(variables: &Variables, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     let has_keys = variables.has("AWS_ACCESS_KEY_ID");
     if has_keys != variables.has("AWS_SECRET_ACCESS_KEY") {
-        return Err("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY need each other, also in a profile; set both".to_owned());
+        return Err(ConfigError::IncompleteKeys);
     }
     if variables.has("AWS_SESSION_TOKEN") && !has_keys {
         warnings.push("AWS_SESSION_TOKEN has no effect without AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
@@ -101,19 +99,19 @@ fn check_credentials(variables: &Variables, warnings: &mut Vec<String>) -> Resul
 }
 
 /// The library ignores a KMS key without a type of encryption, and its errors do not name the variable.
-fn check_uploads(variables: &Variables) -> Result<()> {
+fn check_uploads(variables: &Variables) -> Result<(), ConfigError> {
     let uses_kms = match variables.get("AWS_SERVER_SIDE_ENCRYPTION") {
         Some("aws:kms" | "aws:kms:dsse") => true,
         Some("AES256" | "sse-c") | None => false,
-        Some(other) => return Err(format!("invalid AWS_SERVER_SIDE_ENCRYPTION {other:?}: expected AES256 or aws:kms")),
+        Some(other) => return Err(ConfigError::invalid("AWS_SERVER_SIDE_ENCRYPTION", other, "AES256 or aws:kms")),
     };
     if variables.has("AWS_SSE_KMS_KEY_ID") && !uses_kms {
-        return Err("AWS_SSE_KMS_KEY_ID needs AWS_SERVER_SIDE_ENCRYPTION=aws:kms; set that, or unset the key".to_owned());
+        return Err(ConfigError::KmsKeyWithoutKms);
     }
 
     match variables.get("AWS_CHECKSUM_ALGORITHM") {
         Some(name) if name.parse::<Checksum>().is_err() => {
-            Err(format!("invalid AWS_CHECKSUM_ALGORITHM {name:?}: expected SHA256 or CRC64NVME"))
+            Err(ConfigError::invalid("AWS_CHECKSUM_ALGORITHM", name, "SHA256 or CRC64NVME"))
         }
         _ => Ok(()),
     }
@@ -134,13 +132,13 @@ fn credential_server(builder: &AmazonS3Builder) -> (Server, Key) {
 }
 
 /// The library panics if it cannot put a value into a request.
-fn check_value(builder: &AmazonS3Builder, key: Key) -> Result<()> {
+fn check_value(builder: &AmazonS3Builder, key: Key) -> Result<(), ConfigError> {
     let Some(value) = builder.get_config_value(&key) else { return Ok(()) };
     let name = key.as_ref().to_ascii_uppercase();
     let is_url = value.parse::<Uri>().is_ok_and(|uri| matches!(uri.scheme_str(), Some("http" | "https")));
     match key {
-        Key::ContainerCredentialsFullUri if !is_url => Err(format!("{name} must be an http:// or https:// URL")),
-        _ if !value.chars().all(|it| it.is_ascii_graphic()) => Err(format!("{name} contains a space or an invalid character")),
+        Key::ContainerCredentialsFullUri if !is_url => Err(ConfigError::NotHttpUrl { name }),
+        _ if !value.chars().all(|it| it.is_ascii_graphic()) => Err(ConfigError::InvalidCharacter { name }),
         _ => Ok(()),
     }
 }
@@ -159,7 +157,7 @@ mod tests {
         [profile prod]\nregion = eu-west-1\n[profile fips]\nuse_fips_endpoint = true\n[profile role]\nrole_arn = role\nregion = eu-west-1\n";
 
     /// The value `PROFILES` becomes the path of a file with that text. Returns the warnings as one text.
-    fn configure_with(assignments: &str) -> Result<(AmazonS3Builder, String)> {
+    fn configure_with(assignments: &str) -> Result<(AmazonS3Builder, String), ConfigError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, PROFILES).unwrap();
         let assignments = format!("AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null {assignments}");
@@ -251,7 +249,7 @@ mod tests {
             ("AWS_S3_ADDRESSING_STYLE=dns", "invalid AWS_S3_ADDRESSING_STYLE"),
             ("AWS_VIRTUAL_HOSTED_STYLE_REQUEST=maybe", "invalid AWS_VIRTUAL_HOSTED_STYLE_REQUEST"),
         ] {
-            let error = configure_with(assignments).map(drop).unwrap_err();
+            let error = configure_with(assignments).map(drop).unwrap_err().to_string();
             assert!(error.contains(expected) && !error.contains("secret"), "{assignments}: {error}");
         }
     }

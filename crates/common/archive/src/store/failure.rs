@@ -76,6 +76,10 @@ pub(super) enum Kind {
 }
 
 impl Failure {
+    pub(super) fn permanent(message: impl ToString) -> Failure {
+        Failure { kind: Kind::Permanent, message: message.to_string() }
+    }
+
     /// Keeps the code, the message and the region. Other elements repeat the access key and the session token.
     pub(super) fn from_response(head: &Parts, body: &str, secrets: &[String]) -> Failure {
         let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
@@ -160,7 +164,10 @@ pub(super) fn printable(text: &str) -> String {
 
 fn redact(text: &str, secret: &str) -> String {
     let mut redacted = text.to_owned();
-    for (start, _) in text.rmatch_indices(secret).filter(|_| !secret.is_empty()) {
+    if secret.is_empty() {
+        return redacted;
+    }
+    for (start, _) in text.rmatch_indices(secret) {
         let end = start + secret.len();
         let is_in_word = text[..start].ends_with(char::is_alphanumeric) || text[end..].starts_with(char::is_alphanumeric);
         if !is_in_word || secret.len() >= DISTINCT_SECRET_BYTES_MIN {

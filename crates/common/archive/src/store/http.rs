@@ -67,7 +67,7 @@ impl Transport {
 
     /// Reads the whole response, because all objects are small.
     async fn send(&self, mut request: HttpRequest) -> Result<HttpResponse, Failure> {
-        let is_forwarded = self.authorize(&mut request).map_err(|message| Failure { kind: Kind::Permanent, message })?;
+        let is_forwarded = self.authorize(&mut request)?;
         let secrets = failure::secrets(request.uri(), request.headers());
         let is_token_request = matches!(self.server, Server::InstanceMetadata) && request.method() == Method::PUT;
         let is_listing = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "list-type=2"));
@@ -110,7 +110,7 @@ impl Transport {
     }
 
     /// Adds the container's token or the proxy's credentials. Returns whether a proxy forwards the request in plaintext.
-    fn authorize(&self, request: &mut HttpRequest) -> crate::Result<bool> {
+    fn authorize(&self, request: &mut HttpRequest) -> Result<bool, Failure> {
         if matches!(self.server, Server::Container) {
             request.headers_mut().remove(AUTHORIZATION);
             if let Some(token) = container_token()? {
@@ -118,7 +118,10 @@ impl Transport {
             }
         }
 
-        let Some(proxy) = self.proxies.select(request.uri())?.filter(|_| !is_https(request.uri())) else { return Ok(false) };
+        let Some(proxy) = self.proxies.select(request.uri()).map_err(Failure::permanent)? else { return Ok(false) };
+        if is_https(request.uri()) {
+            return Ok(false);
+        }
         if let Some(authorization) = proxy.authorization {
             request.headers_mut().insert(PROXY_AUTHORIZATION, authorization);
         }
@@ -156,17 +159,19 @@ fn check_continuation(page: &str) -> Result<(), Failure> {
     let is_truncated = failure::element(page, "IsTruncated").is_some_and(|value| value.eq_ignore_ascii_case("true"));
     if is_truncated && failure::element(page, "NextContinuationToken").is_none() {
         let message = "the listing is truncated, but has no continuation token; the server must support ListObjectsV2";
-        return Err(Failure { kind: Kind::Permanent, message: message.to_owned() });
+        return Err(Failure::permanent(message));
     }
     Ok(())
 }
 
 /// The file is read for each request, because its token is rotated.
-fn container_token() -> crate::Result<Option<HeaderValue>> {
+fn container_token() -> Result<Option<HeaderValue>, Failure> {
     let token = match std::env::var_os("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").filter(|path| !path.is_empty()) {
-        Some(path) => std::fs::read_to_string(&path).map_err(|error| format!("cannot read {}: {error}", path.display()))?,
+        Some(path) => std::fs::read_to_string(&path)
+            .map_err(|error| Failure::permanent(format!("cannot read {}: {error}", path.display())))?,
         None => std::env::var("AWS_CONTAINER_AUTHORIZATION_TOKEN").unwrap_or_default(),
     };
-    let token = HeaderValue::from_str(token.trim()).map_err(|_| "the authorization token contains a control character")?;
+    let token = HeaderValue::from_str(token.trim())
+        .map_err(|_| Failure::permanent("the authorization token contains a control character"))?;
     Ok((!token.is_empty()).then_some(token))
 }

@@ -1,7 +1,7 @@
 //! Reads a profile from the AWS CLI's files, which the S3 library does not.
 
+use super::error::ConfigError;
 use super::variables::Variables;
-use crate::Result;
 use configparser::ini::Ini;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -32,7 +32,7 @@ const UNSUPPORTED: [&str; 5] = ["role_arn", "sso_session", "sso_start_url", "cre
 type Section = BTreeMap<String, String>;
 
 /// Fills the unset variables from the profile.
-pub(super) fn apply(variables: &mut Variables, warnings: &mut Vec<String>) -> Result<()> {
+pub(super) fn apply(variables: &mut Variables, warnings: &mut Vec<String>) -> Result<(), ConfigError> {
     let selected = variables.get("AWS_PROFILE").map(str::to_owned);
     let name = selected.as_deref().unwrap_or("default");
     let source = variables.credential_source();
@@ -53,7 +53,10 @@ pub(super) fn apply(variables: &mut Variables, warnings: &mut Vec<String>) -> Re
 
         let has_effect = apply_section(&section, variables);
         is_used |= has_effect;
-        if let Some(source) = source.filter(|_| section.contains_key(KEYS[0].0) && (is_given || selected.is_some())) {
+        if let Some(source) = source
+            && section.contains_key(KEYS[0].0)
+            && (is_given || selected.is_some())
+        {
             let selector = if is_given { variable } else { "AWS_PROFILE" };
             warnings.push(format!("the keys of {selector} have no effect: {source} takes precedence"));
         } else if is_given && !has_effect {
@@ -66,13 +69,8 @@ pub(super) fn apply(variables: &mut Variables, warnings: &mut Vec<String>) -> Re
     }
 
     match selected.as_ref() {
-        Some(_) if !exists => Err(format!(
-            "the profile {name:?} of AWS_PROFILE does not exist; add it to ~/.aws/credentials or AWS_SHARED_CREDENTIALS_FILE, \
-             or unset AWS_PROFILE"
-        )),
-        Some(_) if variables.credential_source().is_none() => Err(format!(
-            "the profile {name:?} of AWS_PROFILE has no aws_access_key_id; roles and SSO in a profile are not supported"
-        )),
+        Some(_) if !exists => Err(ConfigError::UnknownProfile(name.to_owned())),
+        Some(_) if variables.credential_source().is_none() => Err(ConfigError::ProfileWithoutKeys(name.to_owned())),
         Some(_) if !is_used => {
             warnings.push(format!("AWS_PROFILE has no effect: the profile {name:?} adds nothing to the other settings"));
             Ok(())
@@ -83,9 +81,9 @@ pub(super) fn apply(variables: &mut Variables, warnings: &mut Vec<String>) -> Re
 
 /// Returns whether a variable was set.
 fn apply_section(section: &Section, variables: &mut Variables) -> bool {
-    let needs_keys = variables.credential_source().is_none();
+    let keys: &[(&str, &str)] = if variables.credential_source().is_none() { &KEYS } else { &[] };
     let mut has_effect = false;
-    for (setting, variable) in KEYS.into_iter().filter(|_| needs_keys).chain(OTHER_SETTINGS) {
+    for (setting, variable) in keys.iter().copied().chain(OTHER_SETTINGS) {
         has_effect |= section.get(setting).is_some_and(|value| variables.set_default(variable, value));
     }
     has_effect
@@ -100,12 +98,16 @@ fn section_names(file: &str, profile: &str) -> Vec<String> {
     }
 }
 
-fn read(variables: &Variables, variable: &str, file: &str) -> Result<BTreeMap<String, Section>> {
+fn read(variables: &Variables, variable: &str, file: &str) -> Result<BTreeMap<String, Section>, ConfigError> {
     let default = || Some(std::env::home_dir()?.join(".aws").join(file)).filter(|path| path.is_file());
     let Some(path) = variables.get(variable).map(PathBuf::from).or_else(default) else { return Ok(BTreeMap::new()) };
 
-    let text = cli::text::read(&path).map_err(|error| format!("cannot read {}: {error}; check {variable}", path.display()))?;
-    parse(&text).ok_or_else(|| format!("{} is not an INI file", path.display()))
+    let text = cli::text::read(&path).map_err(|error| ConfigError::UnreadableFile {
+        path: path.clone(),
+        variable: variable.to_owned(),
+        error,
+    })?;
+    parse(&text).ok_or(ConfigError::NotIniFile(path))
 }
 
 /// Names become lowercase. The parser's error is dropped, because it may quote a secret.

@@ -3,7 +3,6 @@
 //! hyper-util's matcher applies `NO_PROXY`, but does not read the variables: it prefers the uppercase names, and it treats an
 //! invalid proxy as none, so the backup would bypass the proxy without an error.
 
-use crate::Result;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::{HeaderValue, Uri};
 use hyper_util::client::proxy::matcher::Matcher;
@@ -12,8 +11,8 @@ use percent_encoding::percent_decode_str;
 /// An invalid variable is an error only for the requests that it applies to.
 #[derive(Default, Debug)]
 pub(super) struct Proxies {
-    http: Option<Result<Proxy>>,
-    https: Option<Result<Proxy>>,
+    http: Option<Result<Proxy, InvalidProxy>>,
+    https: Option<Result<Proxy, InvalidProxy>>,
     exceptions: String,
 }
 
@@ -24,12 +23,19 @@ pub(super) struct Proxy {
     pub(super) authorization: Option<HeaderValue>,
 }
 
+/// The message omits the value, which may contain a password.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("invalid {variable}: expected http://[USER:PASSWORD@]HOST[:PORT]; SOCKS and TLS to the proxy are not supported")]
+pub(super) struct InvalidProxy {
+    variable: String,
+}
+
 impl Proxies {
     pub(super) fn from_env() -> Proxies {
         Proxies::from_variables(|name| Some(std::env::var_os(name)?.to_string_lossy().into_owned()))
     }
 
-    pub(super) fn select(&self, target: &Uri) -> Result<Option<Proxy>> {
+    pub(super) fn select(&self, target: &Uri) -> Result<Option<Proxy>, InvalidProxy> {
         let (proxy, default_port) = if is_https(target) { (&self.https, 443) } else { (&self.http, 80) };
         if self.is_exempt(target, default_port) { Ok(None) } else { proxy.clone().transpose() }
     }
@@ -61,13 +67,8 @@ impl Proxies {
 }
 
 impl Proxy {
-    /// The error omits the value, which may contain a password.
-    fn parse(variable: &str, value: &str) -> Result<Proxy> {
-        let invalid = || {
-            format!(
-                "invalid {variable}: expected http://[USER:PASSWORD@]HOST[:PORT]; SOCKS and TLS to the proxy are not supported"
-            )
-        };
+    fn parse(variable: &str, value: &str) -> Result<Proxy, InvalidProxy> {
+        let invalid = || InvalidProxy { variable: variable.to_owned() };
         let (scheme, rest) = value.split_once("://").unwrap_or(("http", value));
         let (credentials, address) = rest.trim_end_matches('/').rsplit_once('@').unwrap_or(("", rest.trim_end_matches('/')));
         let uri: Uri = format!("http://{address}").parse().map_err(|_| invalid())?;
@@ -99,7 +100,7 @@ fn basic_authorization(credentials: &str) -> HeaderValue {
 mod tests {
     use super::*;
 
-    fn select(variables: &[(&str, &str)], target: &str) -> Result<Option<String>> {
+    fn select(variables: &[(&str, &str)], target: &str) -> Result<Option<String>, InvalidProxy> {
         let proxies = Proxies::from_variables(|name| variables.iter().find(|it| it.0 == name).map(|it| it.1.to_owned()));
         Ok(proxies.select(&target.parse().unwrap())?.map(|proxy| proxy.uri.to_string()))
     }
@@ -137,7 +138,7 @@ mod tests {
     #[test]
     fn invalid_value_is_reported_without_its_password_unless_it_is_unused() {
         for value in ["socks5://user:secret@proxy", "http://user:secret", "user:secret@", "user:secret@proxy:99999"] {
-            let error = select(&[("ALL_PROXY", value)], "https://s3.test").unwrap_err();
+            let error = select(&[("ALL_PROXY", value)], "https://s3.test").unwrap_err().to_string();
             assert!(error.contains("ALL_PROXY") && !error.contains("secret"), "{error}");
             assert_eq!(select(&[("ALL_PROXY", value), ("no_proxy", "*")], "https://s3.test"), Ok(None));
         }

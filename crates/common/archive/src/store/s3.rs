@@ -5,7 +5,7 @@ use super::conditional::{self, Conditions, Requests};
 use super::failure::{Failure, Kind};
 use super::retry::Retries;
 use super::variables::Variables;
-use super::{Store, Version, environment};
+use super::{LocationError, Store, StoreError, Version, environment};
 use archivist::Manifest;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{ClientOptions, GetResult, ObjectStore, ObjectStoreExt, PutMode};
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
@@ -49,19 +50,18 @@ pub(super) struct Bucket {
     runtime: Runtime,
 }
 
-pub(super) fn parse_prefix(prefix: &str) -> crate::Result<String> {
-    let path =
-        Path::parse(prefix).map_err(|_| "the prefix must not contain control characters, or an empty, `.` or `..` part")?;
+pub(super) fn parse_prefix(prefix: &str) -> Result<String, LocationError> {
+    let path = Path::parse(prefix).map_err(|_| LocationError::Prefix)?;
     Ok(path.to_string())
 }
 
 impl Bucket {
-    pub(super) fn open(bucket: &str, prefix: &str, retries: Retries, warn: fn(&str)) -> crate::Result<Bucket> {
+    pub(super) fn open(bucket: &str, prefix: &str, retries: Retries, warn: fn(&str)) -> Result<Bucket, StoreError> {
         let url = format!("s3://{bucket}/{prefix}");
         let observations = OBSERVATIONS.lock().unwrap_or_else(PoisonError::into_inner).entry(url.clone()).or_default().clone();
 
-        let failed = |error: &dyn std::fmt::Display| format!("cannot open {url}: {error}");
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(&error))?;
+        let failed = |error: Box<dyn Error + Send + Sync>| StoreError::Bucket { action: "open", url: url.clone(), error };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| failed(error.into()))?;
         let mut warnings = Vec::new();
         let builder = Variables::new(std::env::vars_os())
             .and_then(|variables| environment::configure(bucket, variables, observations.clock.clone(), &mut warnings));
@@ -71,9 +71,9 @@ impl Bucket {
             }
         }
 
-        let builder = builder.map_err(|error| failed(&error))?;
-        let client = builder.clone().build().map_err(|error| failed(&error))?;
-        let range_client = client_with_header(&builder, "range", FIRST_BYTES).map_err(|error| failed(&error))?;
+        let builder = builder.map_err(|error| failed(error.into()))?;
+        let client = builder.clone().build().map_err(|error| failed(error.into()))?;
+        let range_client = client_with_header(&builder, "range", FIRST_BYTES).map_err(|error| failed(error.into()))?;
 
         let is_express = bucket.ends_with("--x-s3") || bucket.ends_with("--xa-s3");
         Ok(Bucket { builder, client, range_client, prefix: prefix.to_owned(), url, is_express, retries, observations, runtime })
@@ -83,8 +83,12 @@ impl Bucket {
         Path::parse(format!("{}/{name}", self.prefix)).expect("the prefix was validated, and our names are valid")
     }
 
-    fn retry<T>(&self, action: &str, attempt: impl FnMut() -> Result<T, Failure>) -> crate::Result<T> {
-        self.retries.run(attempt).map_err(|failure| format!("cannot {action} {}: {failure}", self.url))
+    fn retry<T>(&self, action: &'static str, attempt: impl FnMut() -> Result<T, Failure>) -> Result<T, StoreError> {
+        self.retries.run(attempt).map_err(|failure| self.error(action, failure))
+    }
+
+    fn error(&self, action: &'static str, failure: Failure) -> StoreError {
+        StoreError::Bucket { action, url: self.url.clone(), error: failure.into() }
     }
 
     fn send<T>(&self, request: impl Future<Output = object_store::Result<T>>) -> Result<T, Failure> {
@@ -124,7 +128,7 @@ impl Bucket {
             match page.page_token.filter(|token| !token.is_empty()) {
                 None => return Ok(keys),
                 token if token == options.page_token => {
-                    return Err(Failure { kind: Kind::Permanent, message: "the server repeats a page".to_owned() });
+                    return Err(Failure::permanent("the server repeats a page"));
                 }
                 token => options.page_token = token,
             }
@@ -142,43 +146,43 @@ impl Bucket {
 }
 
 impl Store for Bucket {
-    fn put(&self, name: &str, contents: Bytes) -> crate::Result<()> {
+    fn put(&self, name: &str, contents: Bytes) -> Result<(), StoreError> {
         let write = || self.write(name, &contents, PutMode::Overwrite);
         self.retry("write to", || write().map_err(|failure| advise_writer(failure, name, false))).map(drop)
     }
 
-    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> crate::Result<Option<Version>> {
+    fn put_if(&self, name: &str, contents: Bytes, expected: Option<&Version>) -> Result<Option<Version>, StoreError> {
         let write = || self.observations.conditions.put_if(self, name, &contents, expected);
         self.retry("write to", || write().map_err(|failure| advise_writer(failure, name, expected.is_some())))
     }
 
-    fn get(&self, name: &str) -> crate::Result<Option<Bytes>> {
+    fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
         Ok(self.retry("read from", || self.read(name))?.map(|(contents, _)| contents))
     }
 
-    fn check_readable(&self, name: &str) -> crate::Result<()> {
+    fn check_readable(&self, name: &str) -> Result<(), StoreError> {
         let exists = self.retry("read from", || match self.fetch(&self.range_client, name) {
             // The object is empty.
             Err(failure) if failure.kind == Kind::OutOfRange => Ok(true),
             result => result.map(|object| object.is_some()),
         })?;
-        if exists { Ok(()) } else { Err(format!("{name} is missing")) }
+        if exists { Ok(()) } else { Err(StoreError::Missing(name.to_owned())) }
     }
 
-    fn get_versioned(&self, name: &str) -> crate::Result<Option<(Bytes, Version)>> {
+    fn get_versioned(&self, name: &str) -> Result<Option<(Bytes, Version)>, StoreError> {
         let Some((contents, etag)) = self.retry("read from", || self.read(name))? else { return Ok(None) };
         let version = conditional::version(&contents, &etag);
         Ok(Some((contents, version)))
     }
 
-    fn list(&self, dir: &str) -> crate::Result<Vec<String>> {
+    fn list(&self, dir: &str) -> Result<Vec<String>, StoreError> {
         let keys = self.list_keys(&format!("{}/", self.path(dir)), self.retries);
-        let keys = keys.map_err(|failure| format!("cannot list {}: {failure}", self.url))?;
+        let keys = keys.map_err(|failure| self.error("list", failure))?;
         let name_start = if self.prefix.is_empty() { 0 } else { self.prefix.len() + 1 };
         Ok(keys.iter().filter_map(|key| key.as_ref().get(name_start..)).map(str::to_owned).collect())
     }
 
-    fn delete(&self, name: &str) -> crate::Result<()> {
+    fn delete(&self, name: &str) -> Result<(), StoreError> {
         self.retry("delete from", || unless_missing(self.send(self.client.delete(&self.path(name))))).map(drop)
     }
 

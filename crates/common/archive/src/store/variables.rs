@@ -1,6 +1,6 @@
 //! The `AWS_` environment variables.
 
-use crate::Result;
+use super::error::ConfigError;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
@@ -13,12 +13,14 @@ pub(super) struct Variables(BTreeMap<String, String>);
 
 impl Variables {
     /// Trims the values, because a Kubernetes secret often ends in a newline.
-    pub(super) fn new(environment: impl IntoIterator<Item = (impl Into<OsString>, impl Into<OsString>)>) -> Result<Variables> {
+    pub(super) fn new(
+        environment: impl IntoIterator<Item = (impl Into<OsString>, impl Into<OsString>)>,
+    ) -> Result<Variables, ConfigError> {
         let mut variables = Variables(BTreeMap::new());
         for (name, value) in environment {
             let (name, value): (OsString, OsString) = (name.into(), value.into());
             let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
-            let value = value.to_str().ok_or_else(|| format!("{name} is not valid UTF-8"))?.trim();
+            let value = value.to_str().ok_or_else(|| ConfigError::NotUtf8 { name: name.to_owned() })?.trim();
             // An empty address stays, as an invalid one. Its default would send the data to another server.
             let is_address = name.starts_with("AWS_ENDPOINT") || (name.contains("METADATA") && name.ends_with("ENDPOINT"));
             if !value.is_empty() || is_address {
@@ -35,7 +37,7 @@ impl Variables {
     }
 
     /// The variables of an environment file if it has any, and otherwise those of this process.
-    pub(super) fn from_file_or_process(file: &[(String, String)]) -> Result<Variables> {
+    pub(super) fn from_file_or_process(file: &[(String, String)]) -> Result<Variables, ConfigError> {
         if file.iter().any(|(name, _)| name.starts_with(PREFIX)) {
             Variables::new(file.iter().cloned())
         } else {
@@ -52,12 +54,12 @@ impl Variables {
     }
 
     /// Accepts the same words as the S3 library.
-    pub(super) fn boolean(&self, name: &str) -> Result<Option<bool>> {
+    pub(super) fn boolean(&self, name: &str) -> Result<Option<bool>, ConfigError> {
         let Some(value) = self.get(name) else { return Ok(None) };
         match value.to_ascii_lowercase().as_str() {
             "true" | "1" | "on" | "yes" | "y" => Ok(Some(true)),
             "false" | "0" | "off" | "no" | "n" => Ok(Some(false)),
-            _ => Err(format!("invalid {name} {value:?}: expected true or false")),
+            _ => Err(ConfigError::invalid(name, value, "true or false")),
         }
     }
 

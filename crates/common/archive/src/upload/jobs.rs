@@ -1,10 +1,10 @@
 //! Runs the uploader's long tasks, each on its own thread.
 
-use super::{Backup, BaseSnapshot, Source, without_panic};
+use super::{Backup, BaseSnapshot, Source, UploadError, without_panic};
 use crate::contents::list;
 use crate::format::encode_object;
 use crate::prune::with_note;
-use crate::{Result, Store};
+use crate::{ProductError, Store, StoreError};
 use archivist::{BaseName, Job, JobResult, Moment, PartName};
 use bytes::Bytes;
 use std::sync::{Arc, mpsc};
@@ -36,7 +36,7 @@ pub(super) fn start(job: Job, backup: Backup, source: Arc<dyn Source>, store: Ar
 
     let spawned = thread::Builder::new().name("backup-job".to_owned()).spawn(move || {
         let result = storage::paced(|| without_panic(|| worker.run(job)));
-        let _ = worker_sender.send(result.unwrap_or_else(JobResult::Failed));
+        let _ = worker_sender.send(result.unwrap_or_else(|error| JobResult::Failed(error.to_string())));
         caller.unpark();
     });
     if let Err(error) = spawned {
@@ -52,21 +52,24 @@ impl RunningJob {
 }
 
 impl Worker {
-    fn run(&self, job: Job) -> Result<JobResult> {
+    fn run(&self, job: Job) -> Result<JobResult, UploadError> {
         match job {
-            Job::Base { id } => self.upload_base(id).map_err(|error| format!("cannot upload a base snapshot: {error}")),
+            Job::Base { id } => self.upload_base(id).map_err(|error| UploadError::Base(Box::new(error))),
             Job::Hash => Ok(JobResult::Hash(self.source.hash())),
-            Job::List => list(&*self.store).map(JobResult::Listed),
+            Job::List => Ok(JobResult::Listed(list(&*self.store)?)),
             Job::Check(names) => match names.iter().try_for_each(|name| self.store.check_readable(name)) {
                 Ok(()) => Ok(JobResult::Checked),
-                Err(error) => Err(format!("the latest state cannot be restored: {error}")),
+                Err(error) => Err(UploadError::NotRestorable(error)),
             },
-            Job::Delete(names, note) => with_note(&*self.store, note, || self.delete(&names)).map(|()| JobResult::Deleted),
+            Job::Delete(names, note) => {
+                with_note(&*self.store, note, || self.delete(&names))?;
+                Ok(JobResult::Deleted)
+            }
         }
     }
 
-    fn upload_base(&self, id: u64) -> Result<JobResult> {
-        let BaseSnapshot { position, point, chunks } = self.source.snapshot()?;
+    fn upload_base(&self, id: u64) -> Result<JobResult, UploadError> {
+        let BaseSnapshot { position, point, chunks } = self.source.snapshot().map_err(UploadError::Source)?;
         let name = BaseName { id, moment: Moment { time_ms: self.backup.now().wall_ms, point }, position, is_legacy: false };
 
         let mut uploaded = Vec::new();
@@ -82,9 +85,9 @@ impl Worker {
     fn upload_parts(
         &self,
         base: BaseName,
-        chunks: impl Iterator<Item = Result<Bytes>>,
+        chunks: impl Iterator<Item = Result<Bytes, ProductError>>,
         uploaded: &mut Vec<String>,
-    ) -> Result<u64> {
+    ) -> Result<u64, UploadError> {
         let mut chunks = chunks.peekable();
         let mut payload = Vec::new();
         let mut bytes = 0;
@@ -93,7 +96,7 @@ impl Worker {
             while payload.len() < PART_BYTES
                 && let Some(chunk) = chunks.next()
             {
-                payload.extend_from_slice(&chunk?);
+                payload.extend_from_slice(&chunk.map_err(UploadError::Source)?);
             }
             bytes += payload.len() as u64;
 
@@ -107,19 +110,19 @@ impl Worker {
         }
     }
 
-    fn put_part(&self, name: &str, object: &Bytes) -> Result<()> {
+    fn put_part(&self, name: &str, object: &Bytes) -> Result<(), UploadError> {
         let mut attempts = 0;
         while !self.backup.is_stopping() {
             attempts += 1;
             match self.store.put(name, object.clone()) {
                 Err(_) if attempts < PART_ATTEMPTS => thread::sleep(self.backup.settings().interval.min(PART_PAUSE_MAX)),
-                result => return result,
+                result => return result.map_err(UploadError::Store),
             }
         }
-        Err("the member is stopping".to_owned())
+        Err(UploadError::Stopping)
     }
 
-    fn delete(&self, names: &[String]) -> Result<()> {
+    fn delete(&self, names: &[String]) -> Result<(), StoreError> {
         let mut deleted = Vec::new();
         let mut failures = 0;
         let mut result = Ok(());

@@ -1,7 +1,7 @@
 //! The real member, as the uploader sees it.
 
 use super::{Backup, Source};
-use crate::{Result, Store};
+use crate::{ProductError, Store};
 use archivist::{LogLookup, Member, Now, Progress, SEGMENT_BYTES};
 use consensus::{Entry, Position};
 use identity::History;
@@ -26,6 +26,8 @@ pub(super) struct LocalMember {
 }
 
 impl Member for LocalMember {
+    type Error = ProductError;
+
     fn now(&self) -> Now {
         self.backup.now()
     }
@@ -50,11 +52,11 @@ impl Member for LocalMember {
         self.source.history()
     }
 
-    fn find(&self, position: Position) -> Result<LogLookup> {
+    fn find(&self, position: Position) -> Result<LogLookup, ProductError> {
         self.source.find(position)
     }
 
-    fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>> {
+    fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>, ProductError> {
         self.source.read(after, last, SEGMENT_BYTES)
     }
 }

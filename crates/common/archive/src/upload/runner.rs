@@ -3,10 +3,10 @@
 use super::jobs::{self, RunningJob};
 use super::member::LocalMember;
 use super::report::Reporter;
-use super::{Backup, MemberDirs, Source, millis, without_panic};
+use super::{Backup, MemberDirs, Source, UploadError, millis, without_panic};
 use crate::contents::{fetch_manifest, list};
 use crate::format::{encode_manifest, encode_segment};
-use crate::{Result, Store, Version, probe};
+use crate::{Store, StoreError, Version, probe};
 use archivist::{Failure, Manifest, Memory, Request, Response, Settings, Uploader};
 use bytes::Bytes;
 use runtime::clock::random_u64;
@@ -74,16 +74,17 @@ impl Runner {
             let request = self.uploader.poll(&self.member);
             self.publish();
             if let Some(request) = request {
-                let result = without_panic(|| self.perform(request));
+                let result = without_panic(|| self.perform(request).map_err(UploadError::Store));
                 self.must_reopen = result.is_err();
-                self.uploader.on_response(result.unwrap_or_else(Response::Failed), &self.member);
+                let response = result.unwrap_or_else(|error| Response::Failed(error.to_string()));
+                self.uploader.on_response(response, &self.member);
             } else if !self.uploader.has_stopped() {
                 std::thread::park_timeout(poll_interval);
             }
         }
     }
 
-    fn perform(&mut self, request: Request) -> Result<Response> {
+    fn perform(&mut self, request: Request) -> Result<Response, StoreError> {
         let store = self.open()?;
         match request {
             Request::Read => {
@@ -115,8 +116,10 @@ impl Runner {
         }
     }
 
-    fn open(&mut self) -> Result<Arc<dyn Store>> {
-        if let Some(store) = self.member.store.as_ref().filter(|_| !self.must_reopen) {
+    fn open(&mut self) -> Result<Arc<dyn Store>, StoreError> {
+        if !self.must_reopen
+            && let Some(store) = &self.member.store
+        {
             return Ok(store.clone());
         }
         let store = self.member.backup.settings().location.open_for_member(self.may_create, &self.dirs.data)?;
@@ -163,7 +166,7 @@ pub(super) fn read_memory(file: &Path) -> Memory {
     Memory::parse(&String::from_utf8_lossy(&cli::text::read(file).unwrap_or_default()))
 }
 
-fn write_memory(file: &Path, memory: &Memory) -> std::result::Result<(), storage::DiskError> {
+fn write_memory(file: &Path, memory: &Memory) -> Result<(), storage::DiskError> {
     let disk = storage::Disk::real(file.parent().unwrap_or(file));
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     storage::replace_file(&disk, &format!("{name}.tmp"), &name, memory.to_string().as_bytes())

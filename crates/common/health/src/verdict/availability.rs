@@ -57,7 +57,9 @@ impl Judgement<'_> {
             self.check_member(member);
         }
         let is_unlisted = |id: &&str| !id.is_empty() && cluster.members.iter().all(|member| member.id != *id);
-        if let Some(id) = self.leader.filter(is_unlisted).filter(|_| cluster.product == Product::ZooKeeper && !cluster.is_partial)
+        if cluster.product == Product::ZooKeeper
+            && !cluster.is_partial
+            && let Some(id) = self.leader.filter(is_unlisted)
         {
             self.report(Kind::LeaderUnlisted, Severity::Warning, &[], format!("server {id} leads, but the membership omits it"));
         }

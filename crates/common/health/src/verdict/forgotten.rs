@@ -17,7 +17,9 @@ impl Judgement<'_> {
         let cause = format!("{names} {} lost synced data", if members.len() == 1 { "has" } else { "have" });
 
         let archived = reports(cluster).filter_map(|(_, facts)| facts.forgotten.as_ref()).find_map(|it| it.archive.as_ref());
-        if let Some(archive) = archived.filter(|_| self.leader.is_none()) {
+        if self.leader.is_none()
+            && let Some(archive) = archived
+        {
             let text = format!(
                 "{cause} that the backup archive {archive} has. Start a server that has it, or run `quorate backup restore`. To start \
                  EMPTY instead, run `{}` on {names}, and restart",

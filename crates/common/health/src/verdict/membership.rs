@@ -36,7 +36,10 @@ impl Judgement<'_> {
         let is_running = |id: &String| cluster.members.iter().any(|it| it.id == *id && self.state(it) != MemberState::Down);
         let lacks_majority = |voters: &&Vec<String>| 2 * voters.iter().filter(|id| is_running(id)).count() <= voters.len();
         let mut required = reports(cluster).flat_map(|(_, facts)| &facts.other_memberships);
-        let Some(voters) = required.find(lacks_majority).filter(|_| self.leader.is_none()) else { return };
+        let Some(voters) = required.find(lacks_majority) else { return };
+        if self.leader.is_some() {
+            return;
+        }
 
         let missing: BTreeSet<&String> = voters.iter().filter(|id| !is_running(id)).collect();
         let text = match &voters[..] {

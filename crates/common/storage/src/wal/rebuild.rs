@@ -45,7 +45,10 @@ impl LogRepair {
             return Ok(None);
         }
         // The commit index must be the latest too: a member with two membership changes must know that the first is committed.
-        let complete = remains.last.filter(|_| remains.is_hard_state_latest).and_then(|last| remains.count_up_to(last));
+        let complete = match remains.last {
+            Some(last) if remains.is_hard_state_latest => remains.count_up_to(last),
+            _ => None,
+        };
         let Remains { mut entries, committed, mut hard_state, last, mut lost, unused, corrupt_segments, .. } = remains;
         let set_aside = corrupt_segments.first().copied();
         entries.truncate(complete.unwrap_or((committed - covered.index) as usize));

@@ -6,7 +6,7 @@ use std::io;
 #[derive(Debug, thiserror::Error)]
 pub enum BoltReadError {
     #[error("cannot be read: {0}")]
-    Io(#[from] io::Error),
+    Io(io::Error),
     #[error("is not a bbolt file: {0}")]
     NotBolt(&'static str),
     #[error("is truncated: found {found} bytes, expected {expected}")]
@@ -18,6 +18,12 @@ pub enum BoltReadError {
     },
     #[error("is corrupt: page {page} {reason}")]
     Corrupt { page: u64, reason: String },
+}
+
+impl From<io::Error> for BoltReadError {
+    fn from(error: io::Error) -> BoltReadError {
+        BoltReadError::Io(error)
+    }
 }
 
 pub(super) fn corrupt(page: u64, reason: impl Into<String>) -> BoltReadError {

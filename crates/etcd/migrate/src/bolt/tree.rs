@@ -181,6 +181,9 @@ impl BucketBuilder {
             done = level.full.replace(std::mem::take(&mut level.current));
         }
         level.current.add(key, &[], page);
-        done.map_or(Ok(()), |done| self.flush_branch(pages, &done, depth))
+        if let Some(done) = done {
+            self.flush_branch(pages, &done, depth)?;
+        }
+        Ok(())
     }
 }

@@ -38,7 +38,7 @@ pub enum ImportError {
     #[error(transparent)]
     Receive(#[from] ReceiveError),
     #[error("could not {detail} {}: {source}", .path.display())]
-    Io { detail: &'static str, path: PathBuf, source: io::Error },
+    Io { detail: &'static str, path: PathBuf, r#source: io::Error },
 }
 
 impl From<DiskError> for ImportError {

@@ -38,7 +38,7 @@ pub enum RestoreError {
          of member {} is {} in the first and {} in the second; use copies from a single history", .0.display(), .1.display(), .2.member, .2.here, .2.there)]
     DivergedHistories(PathBuf, PathBuf, DirIdMismatch),
     #[error("cannot replay the WAL of {}: {source}", .copy.display())]
-    Replay { copy: PathBuf, source: ReplayError },
+    Replay { copy: PathBuf, r#source: ReplayError },
     #[error("{} already exists and is not empty; set --data-dir to a new directory", .0.display())]
     Exists(PathBuf),
     #[error("another `quorate restore` is running in {}; use a separate --data-dir for each member", .0.display())]
@@ -47,12 +47,18 @@ pub enum RestoreError {
     RevisionOverflow(i64),
     /// Reading the copy or writing the new data directory failed.
     #[error("{}{}", .0, salvage_hint::for_data(.0))]
-    Data(#[from] DataError),
+    Data(DataError),
     /// The copy's state is inconsistent.
     #[error(transparent)]
     Receive(#[from] ReceiveError),
     #[error("could not {action} {}: {source}", .path.display())]
-    Io { action: &'static str, path: PathBuf, source: std::io::Error },
+    Io { action: &'static str, path: PathBuf, r#source: std::io::Error },
+}
+
+impl From<DataError> for RestoreError {
+    fn from(error: DataError) -> RestoreError {
+        RestoreError::Data(error)
+    }
 }
 
 /// Returns a hint to append to the error for a copy that cannot be opened.

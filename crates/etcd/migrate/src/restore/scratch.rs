@@ -91,7 +91,11 @@ impl Drop for RestoreStagingDir {
 
 /// Creates the directory and its parents. Returns false if it already existed.
 fn create(data_dir: &Path) -> Result<bool, RestoreError> {
-    match data_dir.parent().map_or(Ok(()), permissions::create_dir_all).and_then(|()| permissions::create_dir(data_dir)) {
+    let created_parent = match data_dir.parent() {
+        Some(parent) => permissions::create_dir_all(parent),
+        None => Ok(()),
+    };
+    match created_parent.and_then(|()| permissions::create_dir(data_dir)) {
         Ok(()) => Ok(true),
         Err(_) if data_dir.exists() => Ok(false),
         Err(error) => Err(io_error("create", data_dir)(error)),

@@ -1,6 +1,6 @@
 //! Users and roles in Go etcd's backend file.
 
-use super::{EncodedBucket, encode_be_u64};
+use super::{EncodedBucket, RowError, encode_be_u64};
 use crate::pb::authpb;
 use bytes::Bytes;
 use keyspace::{AuthStore, PasswordHash, Role, User};
@@ -30,32 +30,27 @@ pub(crate) fn buckets(store: &AuthStore) -> [EncodedBucket; 3] {
 }
 
 /// Loads a row of an auth bucket into `store`.
-pub(super) fn load_row(store: &mut AuthStore, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), String> {
+pub(super) fn load_row(store: &mut AuthStore, bucket: &str, key: &[u8], value: &[u8]) -> Result<(), RowError> {
     match (bucket, key) {
         ("auth", ENABLED) => store.enabled = Some(value == [1]),
         ("auth", REVISION) => store.revision = super::contents::decode_be_u64(value)?,
         ("authRoles", _) => {
-            let authpb::Role { name, key_permission } = authpb::Role::decode(value).map_err(|error| error.to_string())?;
+            let authpb::Role { name, key_permission } = authpb::Role::decode(value)?;
             check_name(key, &name)?;
             store.roles.insert(name, Role::new(key_permission.into_iter().map(Into::into).collect()));
         }
         ("authUsers", _) => {
-            let authpb::User { name, password, mut roles, options } =
-                authpb::User::decode(value).map_err(|error| error.to_string())?;
+            let authpb::User { name, password, mut roles, options } = authpb::User::decode(value)?;
             check_name(key, &name)?;
             roles.sort_unstable();
             let no_password = options.map(|options| options.no_password);
             store.users.insert(name, User { password: PasswordHash(password), roles, no_password });
         }
-        _ => return Err("unknown key".to_owned()),
+        _ => return Err(RowError::UnknownKey),
     }
     Ok(())
 }
 
-fn check_name(key: &[u8], name: &[u8]) -> Result<(), String> {
-    if name.is_empty() || key != name {
-        Err(format!("key does not match name {:?}", name.escape_ascii().to_string()))
-    } else {
-        Ok(())
-    }
+fn check_name(key: &[u8], name: &[u8]) -> Result<(), RowError> {
+    if name.is_empty() || key != name { Err(RowError::NameMismatch(name.to_vec())) } else { Ok(()) }
 }

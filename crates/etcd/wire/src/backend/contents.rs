@@ -16,7 +16,7 @@ use prost::Message;
 use std::collections::BTreeMap;
 
 /// An unrecognized or invalid row.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error)]
 #[error("cannot parse row {} in bucket {bucket}: {reason}", .key.escape_ascii())]
 pub struct UnknownRow {
     /// The bucket's name.
@@ -24,7 +24,44 @@ pub struct UnknownRow {
     /// The row's key.
     pub key: Vec<u8>,
     /// The reason for rejecting the row.
-    pub reason: String,
+    pub reason: RowError,
+}
+
+/// Why a row is rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum RowError {
+    #[error("no such bucket in etcd 3.4 to 3.7")]
+    UnknownBucket,
+    #[error("unknown key")]
+    UnknownKey,
+    #[error("unknown alarm type {0}")]
+    UnknownAlarm(i32),
+    #[error("storage version {} is newer than this release supports", .0.escape_ascii())]
+    NewerStorageVersion(Vec<u8>),
+    #[error(transparent)]
+    Protobuf(#[from] prost::DecodeError),
+    #[error("{0}")]
+    Json(serde_json::Error),
+    #[error("empty key")]
+    EmptyKey,
+    #[error("key does not match lease {0:x}")]
+    LeaseMismatch(i64),
+    #[error("key does not match member {0:x}")]
+    MemberMismatch(u64),
+    #[error("key does not match name {:?}", .0.escape_ascii().to_string())]
+    NameMismatch(Vec<u8>),
+    #[error("mod_revision {0} does not match the row's revision")]
+    RevisionMismatch(i64),
+    #[error("invalid target version {0:?}")]
+    InvalidTargetVersion(String),
+    #[error("invalid revision {}", .0.escape_ascii())]
+    InvalidRevision(Vec<u8>),
+    #[error("invalid 8-byte integer {}", .0.escape_ascii())]
+    InvalidInteger(Vec<u8>),
+    #[error("invalid member id")]
+    InvalidMemberId,
+    #[error("invalid UTF-8 in {}", .0.escape_ascii())]
+    InvalidUtf8(Vec<u8>),
 }
 
 /// The contents of a backend file, except for the `key` bucket.
@@ -66,7 +103,7 @@ impl BackendStateWithoutKeys {
                 self.removed.insert(id);
             }),
             "meta" => self.meta(key, value),
-            _ => Err("no such bucket in etcd 3.4 to 3.7".to_owned()),
+            _ => Err(RowError::UnknownBucket),
         };
         result.map_err(|reason| UnknownRow { bucket: bucket.to_owned(), key: key.to_vec(), reason })
     }
@@ -91,55 +128,54 @@ impl BackendStateWithoutKeys {
         self.storage_version.is_some() && self.conf_state == Some(ConfState::from_members(&members))
     }
 
-    fn alarm(&mut self, key: &[u8]) -> Result<(), String> {
-        let AlarmMember { member_id: member, alarm } = AlarmMember::decode(key).map_err(|error| error.to_string())?;
+    fn alarm(&mut self, key: &[u8]) -> Result<(), RowError> {
+        let AlarmMember { member_id: member, alarm } = AlarmMember::decode(key)?;
         let alarm = match alarm {
             // etcd also stores alarms of type NONE, which have no effect.
             0 => return Ok(()),
             1 => AlarmKind::NoSpace,
             2 => AlarmKind::Corrupt,
-            other => return Err(format!("unknown alarm type {other}")),
+            other => return Err(RowError::UnknownAlarm(other)),
         };
         self.alarms.insert(Alarm { alarm, member });
         Ok(())
     }
 
-    fn cluster(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
+    fn cluster(&mut self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
         match key {
             b"clusterVersion" => self.cluster_version = Some(decode_utf8(value)?),
             b"downgrade" => {
-                let DowngradeRow { target_version, enabled } =
-                    serde_json::from_slice(value).map_err(|error| error.to_string())?;
+                let DowngradeRow { target_version, enabled } = serde_json::from_slice(value).map_err(RowError::Json)?;
                 if enabled && Version::parse(&target_version).is_none() {
-                    return Err(format!("invalid target version {target_version:?}"));
+                    return Err(RowError::InvalidTargetVersion(target_version));
                 }
                 self.downgrade = DowngradeState { enabled, version: target_version };
             }
-            _ => return Err("unknown key".to_owned()),
+            _ => return Err(RowError::UnknownKey),
         }
         Ok(())
     }
 
-    fn lease(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
-        let lease = Lease::decode(value).map_err(|error| error.to_string())?;
+    fn lease(&mut self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
+        let lease = Lease::decode(value)?;
         if key != lease.id.to_be_bytes() {
-            return Err(format!("key does not match lease {:x}", lease.id));
+            return Err(RowError::LeaseMismatch(lease.id));
         }
         self.leases.insert(lease.id, LeaseTerms { ttl: lease.ttl, remaining_ttl: lease.remaining_ttl });
         Ok(())
     }
 
-    fn member(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
-        let member: Member = serde_json::from_slice(value).map_err(|error| error.to_string())?;
+    fn member(&mut self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
+        let member: Member = serde_json::from_slice(value).map_err(RowError::Json)?;
         if id(key)? != member.id {
-            return Err(format!("key does not match member {:x}", member.id));
+            return Err(RowError::MemberMismatch(member.id));
         }
         let Member { id, peer_urls, is_learner, name, client_urls } = member;
         self.members.insert(id, keyspace::Member { id, name, peer_urls, client_urls, is_learner, becomes_voter: false });
         Ok(())
     }
 
-    fn meta(&mut self, key: &[u8], value: &[u8]) -> Result<(), String> {
+    fn meta(&mut self, key: &[u8], value: &[u8]) -> Result<(), RowError> {
         match key {
             b"consistent_index" => self.applied.index = decode_be_u64(value)?,
             b"term" => self.applied.epoch = decode_be_u64(value)?,
@@ -151,9 +187,9 @@ impl BackendStateWithoutKeys {
                 self.storage_version = Some(value.escape_ascii().to_string());
             }
             b"storageVersion" => {
-                return Err(format!("storage version {} is newer than this release supports", value.escape_ascii()));
+                return Err(RowError::NewerStorageVersion(value.to_vec()));
             }
-            _ => return Err("unknown key".to_owned()),
+            _ => return Err(RowError::UnknownKey),
         }
         Ok(())
     }
@@ -176,46 +212,45 @@ pub fn key_row(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>)
     change(key, value).map_err(|reason| UnknownRow { bucket: KEY_BUCKET.to_owned(), key: key.to_vec(), reason })
 }
 
-fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), String> {
+fn change(key: &[u8], value: Bytes) -> Result<(Revision, Option<KeyChange>), RowError> {
     let (at, deleted) = match key {
         [at @ .., b't'] if key.len() == 18 => (revision(at)?, true),
         _ => (revision(key)?, false),
     };
-    let KeyValue { key, create_revision, mod_revision, version, value, lease } =
-        KeyValue::decode(value).map_err(|error| error.to_string())?;
+    let KeyValue { key, create_revision, mod_revision, version, value, lease } = KeyValue::decode(value)?;
     if key.is_empty() {
         let is_revision_bump = !deleted && version == 0;
-        return if is_revision_bump { Ok((at, None)) } else { Err("empty key".to_owned()) };
+        return if is_revision_bump { Ok((at, None)) } else { Err(RowError::EmptyKey) };
     }
     if deleted {
         return Ok((at, Some(KeyChange::Delete { key })));
     }
     if mod_revision != at.main {
-        return Err(format!("mod_revision {mod_revision} does not match the row's revision"));
+        return Err(RowError::RevisionMismatch(mod_revision));
     }
     Ok((at, Some(KeyChange::Put(keyspace::KeyValue { key, create_revision, mod_revision, version, value, lease }))))
 }
 
 /// Parses `main │ _ │ sub`.
-fn revision(bytes: &[u8]) -> Result<Revision, String> {
+fn revision(bytes: &[u8]) -> Result<Revision, RowError> {
     let numbers = bytes.split_at_checked(8).and_then(|(main, rest)| {
         let sub = rest.strip_prefix(b"_")?;
         let number = |bytes: &[u8]| Some(i64::from_be_bytes(bytes.try_into().ok()?)).filter(|&number| number >= 0);
         Some(Revision::new(number(main)?, number(sub)?))
     });
-    numbers.ok_or_else(|| format!("invalid revision {}", bytes.escape_ascii()))
+    numbers.ok_or_else(|| RowError::InvalidRevision(bytes.to_vec()))
 }
 
-pub(super) fn decode_be_u64(bytes: &[u8]) -> Result<u64, String> {
-    bytes.try_into().map(u64::from_be_bytes).map_err(|_| format!("invalid 8-byte integer {}", bytes.escape_ascii()))
+pub(super) fn decode_be_u64(bytes: &[u8]) -> Result<u64, RowError> {
+    bytes.try_into().map(u64::from_be_bytes).map_err(|_| RowError::InvalidInteger(bytes.to_vec()))
 }
 
-fn id(hex: &[u8]) -> Result<u64, String> {
-    u64::from_str_radix(&decode_utf8(hex)?, 16).map_err(|_| "invalid member id".to_owned())
+fn id(hex: &[u8]) -> Result<u64, RowError> {
+    u64::from_str_radix(&decode_utf8(hex)?, 16).map_err(|_| RowError::InvalidMemberId)
 }
 
-fn decode_utf8(bytes: &[u8]) -> Result<String, String> {
-    String::from_utf8(bytes.to_vec()).map_err(|_| format!("invalid UTF-8 in {}", bytes.escape_ascii()))
+fn decode_utf8(bytes: &[u8]) -> Result<String, RowError> {
+    String::from_utf8(bytes.to_vec()).map_err(|_| RowError::InvalidUtf8(bytes.to_vec()))
 }
 
 #[cfg(test)]
@@ -287,11 +322,11 @@ mod tests {
             let mut row = Vec::new();
             let length = keyspace::etcd_row(at, &change, &mut row);
             let value = Bytes::from(row.split_off(length));
-            assert_eq!(key_row(&row, value.clone()), Ok((at, Some(change))));
+            assert_eq!(key_row(&row, value.clone()).unwrap(), (at, Some(change)));
             row[8] = b'-';
             assert!(key_row(&row, value).is_err());
         }
         let revision_bump = [&7i64.to_be_bytes()[..], b"_", &[0; 8]].concat();
-        assert_eq!(key_row(&revision_bump, Bytes::new()), Ok((Revision::new(7, 0), None)));
+        assert_eq!(key_row(&revision_bump, Bytes::new()).unwrap(), (Revision::new(7, 0), None));
     }
 }

@@ -17,11 +17,16 @@ const LENIENT: GeneralPurposeConfig =
 const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, LENIENT);
 const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, LENIENT);
 
-/// Encodes the first JSON value in `text` as protobuf. Errors give the location and the expected value.
-pub fn from_json(kind: &'static MessageType, text: &[u8]) -> Result<Vec<u8>, String> {
+/// Invalid JSON for a message. The text gives the location and the expected value.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct JsonError(serde_json::Error);
+
+/// Encodes the first JSON value in `text` as protobuf.
+pub fn from_json(kind: &'static MessageType, text: &[u8]) -> Result<Vec<u8>, JsonError> {
     let mut json = serde_json::Deserializer::from_slice(text);
     json.disable_recursion_limit();
-    json.deserialize_any(ObjectVisitor { kind, depth: 0 }).map_err(|error| error.to_string())
+    json.deserialize_any(ObjectVisitor { kind, depth: 0 }).map_err(JsonError)
 }
 
 /// Encodes the fields of a JSON object.

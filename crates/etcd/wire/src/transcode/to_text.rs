@@ -28,7 +28,10 @@ pub fn redact_url(url: &[u8]) -> &[u8] {
 
 fn write_fields(text: &mut String, kind: &MessageType, mut rest: &[u8], depth: usize) -> Option<()> {
     while !rest.is_empty() {
-        let (number, value) = wire::next(&mut rest).filter(|_| text.len() < TEXT_BYTES_MAX && depth < DEPTH_MAX)?;
+        if text.len() >= TEXT_BYTES_MAX || depth >= DEPTH_MAX {
+            return None;
+        }
+        let (number, value) = wire::next(&mut rest)?;
         let Some(field) = kind.fields.iter().find(|field| field.number == number) else { continue };
         let name = field.name.as_str();
         let space = if text.is_empty() || text.ends_with('<') { "" } else { " " };

@@ -41,7 +41,7 @@ pub(super) fn locate(location: Option<&str>, system: &SystemProperties) -> Resul
         paths.push(resolve(name, url, system)?);
     }
     if paths.is_empty() {
-        let home = system.get("user.home").map_err(ConfigError::Validation)?;
+        let home = system.get("user.home")?;
         paths.extend(home.map(|home| Path::new(&home).join(".java.login.config")).filter(|path| path.exists()));
     }
     Ok(JaasFiles { paths, expands_properties })
@@ -55,13 +55,13 @@ fn security_properties(system: &SystemProperties) -> Result<BTreeMap<String, Str
         Ok(properties.into_iter().map(|property| (property.key, property.value)).collect())
     };
     let mut security = BTreeMap::new();
-    if let Some(home) = system.get("java.home").map_err(ConfigError::Validation)? {
+    if let Some(home) = system.get("java.home")? {
         for directory in ["jre/lib", "lib", "conf"] {
             security.extend(read(Path::new(&home).join(directory).join("security/java.security"))?);
         }
     }
     if is_enabled(&security, "security.overridePropertiesFile")
-        && let Some(location) = system.get(OVERRIDES).map_err(ConfigError::Validation)?
+        && let Some(location) = system.get(OVERRIDES)?
     {
         let exclusive = location.strip_prefix('=');
         if exclusive.is_some() {

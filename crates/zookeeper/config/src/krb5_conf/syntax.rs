@@ -58,7 +58,7 @@ impl Translation {
         };
         // Java ignores a value that it cannot use, whereas the library rejects the whole file.
         let comment = [" #", "\t#", " ;", "\t;"].into_iter().filter_map(|start| value.find(start)).min();
-        let comment = comment.filter(|_| !value.starts_with(['"', '\'']));
+        let comment = if value.starts_with(['"', '\'']) { None } else { comment };
         let value = comment.map_or(value, |start| value[..start].trim_end());
         let is_unusable = key.is_empty() || key.contains(char::is_whitespace) && value != "{" || value.is_empty();
         self.is_needed |= comment.is_some() || is_unusable;

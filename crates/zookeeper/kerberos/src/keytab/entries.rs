@@ -16,7 +16,10 @@ pub(super) fn parse(bytes: &[u8]) -> Option<Vec<Entry<'_>>> {
     let mut found = Vec::new();
     while let Some((length, entries)) = rest.split_first_chunk() {
         let length = i32::from_be_bytes(*length);
-        let Some((entry, tail)) = entries.split_at_checked(length.unsigned_abs() as usize).filter(|_| length != 0) else {
+        if length == 0 {
+            break;
+        }
+        let Some((entry, tail)) = entries.split_at_checked(length.unsigned_abs() as usize) else {
             break;
         };
         if length > 0 {

@@ -1,5 +1,6 @@
 //! GSS-API declarations from RFC 2744 and MIT's `gssapi_ext.h`, and their dynamic loading.
 
+use crate::KerberosError;
 use std::ffi::{CStr, c_char, c_int, c_void};
 
 /// An opaque pointer to a name, a credential or a context.
@@ -63,7 +64,7 @@ macro_rules! functions {
 
         impl Functions {
             /// Loads the library. It is never unloaded, so the function pointers stay valid.
-            pub(super) fn load(file: &CStr) -> Result<Functions, String> {
+            pub(super) fn load(file: &CStr) -> Result<Functions, KerberosError> {
                 // SAFETY: `file` is NUL-terminated. The library's initializers may run at any time, on any thread.
                 let library = found(unsafe { libc::dlopen(file.as_ptr(), libc::RTLD_NOW | libc::RTLD_LOCAL) })?;
                 Ok(Functions {
@@ -112,23 +113,24 @@ functions! {
 /// # Safety
 ///
 /// `library` is open, `name` ends with NUL, and `F` is the type of a pointer to that function.
-unsafe fn symbol<F: Copy>(library: *mut c_void, name: &str) -> Result<F, String> {
+unsafe fn symbol<F: Copy>(library: *mut c_void, name: &str) -> Result<F, KerberosError> {
     let address = found(unsafe { libc::dlsym(library, name.as_ptr().cast()) })?;
     Ok(unsafe { std::mem::transmute_copy(&address) })
 }
 
 /// Checks the result of `dlopen` or `dlsym`. Returns the `dlerror` message if it is null.
-fn found(address: *mut c_void) -> Result<*mut c_void, String> {
+fn found(address: *mut c_void) -> Result<*mut c_void, KerberosError> {
     if !address.is_null() {
         return Ok(address);
     }
     // SAFETY: `dlerror` takes no arguments, and its state is thread-local.
     let error = unsafe { libc::dlerror() };
     if error.is_null() {
-        return Err("unknown dynamic loader error".to_owned());
+        return Err(KerberosError::LibraryUnavailable("unknown dynamic loader error".to_owned()));
     }
     // SAFETY: the string is NUL-terminated and valid until this thread next calls the loader.
-    Err(unsafe { CStr::from_ptr(error) }.to_string_lossy().into_owned())
+    let message = unsafe { CStr::from_ptr(error) }.to_string_lossy().into_owned();
+    Err(KerberosError::LibraryUnavailable(message))
 }
 
 #[cfg(test)]
@@ -137,7 +139,7 @@ mod tests {
 
     #[test]
     fn error_names_missing_library_or_function() {
-        let error = |file| Functions::load(file).err().expect("loading should fail");
+        let error = |file| Functions::load(file).err().expect("loading should fail").to_string();
         assert!(error(c"libgssapi_none.so.2").contains("libgssapi_none.so.2"));
         assert!(error(c"libc.so.6").contains("gss_import_name"));
     }

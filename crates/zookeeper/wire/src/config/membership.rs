@@ -1,11 +1,25 @@
 //! Converts between an [`Ensemble`] and the protocol's [`Membership`], which carries the ensemble as text (`reconfigEnabled`).
 
-use super::{Ensemble, reconfigure};
-use crate::txn;
+use super::{BadLine, Ensemble, reconfigure};
+use crate::{Malformed, txn};
 use bytes::Bytes;
 use consensus::{Entry, Position};
+use std::str::Utf8Error;
 use zab::{Membership, Zab};
 use znodes::{Change, EnsembleState};
+
+/// Why a membership cannot be read.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum MembershipError {
+    #[error(transparent)]
+    Transaction(#[from] Malformed),
+    #[error("reconfig transaction contains no membership")]
+    Missing,
+    #[error(transparent)]
+    Encoding(#[from] Utf8Error),
+    #[error(transparent)]
+    Line(#[from] BadLine),
+}
 
 /// Converts an ensemble to a membership.
 pub fn membership(ensemble: &Ensemble) -> Membership {
@@ -15,7 +29,7 @@ pub fn membership(ensemble: &Ensemble) -> Membership {
 
 /// Parses the ensemble of a membership. The version in the text may be stale, because the first leader assigns a version without
 /// rewriting the text.
-pub fn ensemble_from_membership(membership: &Membership) -> Result<Ensemble, String> {
+pub fn ensemble_from_membership(membership: &Membership) -> Result<Ensemble, MembershipError> {
     let mut ensemble = parse(&membership.text)?;
     ensemble.version = membership.version.zxid();
     Ok(ensemble)
@@ -23,13 +37,13 @@ pub fn ensemble_from_membership(membership: &Membership) -> Result<Ensemble, Str
 
 /// Returns the ensemble in a reconfig transaction, or `None` for other transactions. A server that cannot parse the ensemble must
 /// not log the transaction.
-pub fn ensemble_from_txn(data: &Bytes) -> Result<Option<Ensemble>, String> {
+pub fn ensemble_from_txn(data: &Bytes) -> Result<Option<Ensemble>, MembershipError> {
     if !txn::is_reconfig(data) {
         return Ok(None);
     }
-    match txn::decode(data).map_err(|malformed| malformed.to_string())?.change {
+    match txn::decode(data)?.change {
         Change::SetData { data: Some(text), .. } => parse(&text).map(Some),
-        _ => Err("reconfig transaction contains no membership".to_owned()),
+        _ => Err(MembershipError::Missing),
     }
 }
 
@@ -54,7 +68,6 @@ pub fn ensemble_state(zab: &Zab, voters_min: usize) -> Option<EnsembleState> {
     })
 }
 
-pub(super) fn parse(text: &[u8]) -> Result<Ensemble, String> {
-    let text = std::str::from_utf8(text).map_err(|error| error.to_string())?;
-    text.parse::<Ensemble>().map_err(|error| error.to_string())
+pub(super) fn parse(text: &[u8]) -> Result<Ensemble, MembershipError> {
+    Ok(std::str::from_utf8(text)?.parse::<Ensemble>()?)
 }

@@ -34,6 +34,25 @@ pub struct QuorumAndElectionAddress {
     pub election_port: u16,
 }
 
+/// An invalid value of a `server.N` line. Each variant has the invalid text.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum ServerError {
+    #[error("{0}: expected at most two ';', before the client address and the secure client address")]
+    TooManyFields(String),
+    #[error("{0}: expected host:port:port, optionally followed by :participant or :observer")]
+    InvalidAddress(String),
+    #[error("{0}: duplicate address")]
+    DuplicateAddress(String),
+    #[error("invalid port {0}: expected 0 to 65535")]
+    InvalidPort(String),
+    #[error("{0}: the quorum port and the election port must differ")]
+    EqualPorts(String),
+    #[error("invalid role {0}: expected participant or observer")]
+    InvalidRole(String),
+    #[error("{0}: a server cannot be both participant and observer")]
+    ConflictingRoles(String),
+}
+
 impl QuorumAndElectionAddress {
     /// The address on which the leader accepts learners.
     pub fn quorum(&self) -> HostPort {
@@ -48,13 +67,13 @@ impl QuorumAndElectionAddress {
 
 impl Server {
     /// Parses the value of a `server.N` line.
-    pub fn parse(text: &str) -> Result<Server, String> {
+    pub fn parse(text: &str) -> Result<Server, ServerError> {
         let mut parts = text.split(';');
         let servers = parts.next().unwrap_or_default();
         let client = parse_client(parts.next())?;
         let secure_client = parse_client(parts.next())?;
         if parts.next().is_some() {
-            return Err(format!("{text}: expected at most two ';', before the client address and the secure client address"));
+            return Err(ServerError::TooManyFields(text.to_owned()));
         }
 
         let mut addresses = Vec::new();
@@ -62,11 +81,11 @@ impl Server {
         for address in servers.split('|') {
             let (address, declared_observer) = parse_address(address.trim())?;
             if addresses.contains(&address) {
-                return Err(format!("{text}: duplicate address"));
+                return Err(ServerError::DuplicateAddress(text.to_owned()));
             }
             addresses.push(address);
             if observer.is_some_and(|observer| declared_observer.is_some_and(|declared| declared != observer)) {
-                return Err(format!("{text}: a server cannot be both participant and observer"));
+                return Err(ServerError::ConflictingRoles(text.to_owned()));
             }
             observer = observer.or(declared_observer);
         }
@@ -82,8 +101,8 @@ impl Server {
     }
 }
 
-fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>), String> {
-    let invalid = || format!("{text}: expected host:port:port, optionally followed by :participant or :observer");
+fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>), ServerError> {
+    let invalid = || ServerError::InvalidAddress(text.to_owned());
     let Some((host, Some(rest))) = host_and_rest(text) else { return Err(invalid()) };
     let mut parts = rest.split(':');
     let (Some(quorum), Some(election), role, None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
@@ -91,19 +110,19 @@ fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>),
     };
     let (quorum_port, election_port) = (port(quorum)?, port(election)?);
     if quorum_port == election_port {
-        return Err(format!("{text}: the quorum port and the election port must differ"));
+        return Err(ServerError::EqualPorts(text.to_owned()));
     }
     let observer = match role.map(|role| role.trim().to_ascii_lowercase()).as_deref() {
         None => None,
         Some("participant") => Some(false),
         Some("observer") => Some(true),
-        Some(other) => return Err(format!("invalid role {other}: expected participant or observer")),
+        Some(other) => return Err(ServerError::InvalidRole(other.to_owned())),
     };
     Ok((QuorumAndElectionAddress { host: host.to_owned(), quorum_port, election_port }, observer))
 }
 
 /// Parses `port`, `host:port` or an empty field.
-fn parse_client(field: Option<&str>) -> Result<Option<HostPort>, String> {
+fn parse_client(field: Option<&str>) -> Result<Option<HostPort>, ServerError> {
     let Some(text) = field.map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
     match host_and_rest(text) {
         Some((host, Some(port_text))) => Ok(Some(HostPort { host: host.to_owned(), port: port(port_text)? })),
@@ -111,8 +130,8 @@ fn parse_client(field: Option<&str>) -> Result<Option<HostPort>, String> {
     }
 }
 
-fn port(text: &str) -> Result<u16, String> {
-    text.trim().parse().map_err(|_| format!("invalid port {text}: expected 0 to 65535"))
+fn port(text: &str) -> Result<u16, ServerError> {
+    text.trim().parse().map_err(|_| ServerError::InvalidPort(text.to_owned()))
 }
 
 /// Matches Java's format: addresses are sorted by host, and the role is always included.

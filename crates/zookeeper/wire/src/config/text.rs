@@ -1,9 +1,28 @@
 //! Parses and formats the configuration text.
 
-use super::{BadLine, Ensemble, Server};
+use super::{BadLine, Ensemble, Server, ServerError};
 use consensus::NodeId;
 use std::fmt;
 use std::str::FromStr;
+
+/// An invalid line, or an invalid combination of lines.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum EnsembleError {
+    #[error("unknown key: expected server.N, group.N, weight.N or version")]
+    UnknownKey,
+    #[error("duplicate key")]
+    DuplicateKey,
+    #[error("{0} is not a valid non-negative integer")]
+    InvalidNumber(String),
+    #[error("{0} is not a valid hexadecimal number")]
+    InvalidVersion(String),
+    #[error(transparent)]
+    Server(#[from] ServerError),
+    #[error("server.{0} is in no group: with groups or weights, each voter must be in exactly one group")]
+    NoGroup(u64),
+    #[error("server.{0} is in several groups: with groups or weights, each voter must be in exactly one group")]
+    SeveralGroups(u64),
+}
 
 impl FromStr for Ensemble {
     type Err = BadLine;
@@ -25,61 +44,58 @@ impl FromStr for Ensemble {
             result.map_err(|reason| BadLine { line: index + 1, reason })?;
             lines.push(line);
         }
-        ensemble.check().map_err(|reason| BadLine { line: lines.len(), reason })?;
+        ensemble.check().map_err(|reason| BadLine { line: lines.len(), reason: reason.to_string() })?;
         Ok(ensemble)
     }
 }
 
 impl Ensemble {
     /// Adds one `key=value` line. The caller prefixes the error with the key.
-    pub fn add_line(&mut self, key: &str, value: &str) -> Result<(), String> {
+    pub fn add_line(&mut self, key: &str, value: &str) -> Result<(), EnsembleError> {
         if let Some(id) = key.strip_prefix("server.") {
             let id = number(id)?;
             let server = Server::parse(value)?;
             if self.servers.insert(NodeId(id), server).is_some() {
-                return Err("duplicate key".to_owned());
+                return Err(EnsembleError::DuplicateKey);
             }
         } else if let Some(group) = key.strip_prefix("group.") {
             let members = value.split(':').map(|id| number(id.trim()).map(NodeId)).collect::<Result<_, _>>()?;
             if self.groups.insert(number(group)?, members).is_some() {
-                return Err("duplicate key".to_owned());
+                return Err(EnsembleError::DuplicateKey);
             }
         } else if let Some(id) = key.strip_prefix("weight.") {
             if self.weights.insert(NodeId(number(id)?), number(value)?).is_some() {
-                return Err("duplicate key".to_owned());
+                return Err(EnsembleError::DuplicateKey);
             }
         } else if key == "version" {
             let version = u64::from_str_radix(value, 16).ok().filter(|&version| i64::try_from(version).is_ok());
-            self.version = version.ok_or_else(|| format!("{value} is not a valid hexadecimal number"))?;
+            self.version = version.ok_or_else(|| EnsembleError::InvalidVersion(value.to_owned()))?;
         } else {
-            return Err("unknown key: expected server.N, group.N, weight.N or version".to_owned());
+            return Err(EnsembleError::UnknownKey);
         }
         Ok(())
     }
 
     /// Validates the whole configuration: with hierarchical quorums, each voter must be in exactly one group (Java:
     /// `QuorumHierarchical.parse`).
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), EnsembleError> {
         if !self.is_hierarchical() {
             return Ok(());
         }
         for (id, _) in self.servers.iter().filter(|(_, server)| !server.observer) {
-            let groups = self.groups.values().flatten().filter(|&member| member == id).count();
-            if groups != 1 {
-                let found = if groups == 0 { "no group" } else { "several groups" };
-                return Err(format!(
-                    "server.{} is in {found}: with groups or weights, each voter must be in exactly one group",
-                    id.0
-                ));
+            match self.groups.values().flatten().filter(|&member| member == id).count() {
+                0 => return Err(EnsembleError::NoGroup(id.0)),
+                1 => {}
+                _ => return Err(EnsembleError::SeveralGroups(id.0)),
             }
         }
         Ok(())
     }
 }
 
-fn number(text: &str) -> Result<u64, String> {
+fn number(text: &str) -> Result<u64, EnsembleError> {
     let number = text.parse().ok().filter(|&number| i64::try_from(number).is_ok());
-    number.ok_or_else(|| format!("{text} is not a valid non-negative integer"))
+    number.ok_or_else(|| EnsembleError::InvalidNumber(text.to_owned()))
 }
 
 /// Matches Java's format, sorted by id.

@@ -4,7 +4,7 @@
 //! A proposal only closes the link, since it may never commit. If it stays in the leader's history, the next NEWLEADER has it.
 
 use super::ensemble_from_txn;
-use super::membership::parse;
+use super::membership::{MembershipError, parse};
 use consensus::{Entry, NodeId};
 use std::fmt;
 use znodes::Tree;
@@ -13,7 +13,7 @@ use znodes::Tree;
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnreadableMembership {
     origin: Origin,
-    reason: String,
+    reason: MembershipError,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

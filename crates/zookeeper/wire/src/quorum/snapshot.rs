@@ -142,8 +142,10 @@ impl SnapshotEndFinder {
     }
 
     fn count(&self, field: &[u8]) -> Result<u32, Malformed> {
-        let count = int(field);
-        u32::try_from(count.max(0)).ok().filter(|_| count >= -1).ok_or_else(|| self.error("a count", Some(count)))
+        match int(field) {
+            -1 => Ok(0),
+            count => u32::try_from(count).map_err(|_| self.error("a count", Some(count))),
+        }
     }
 
     fn length(&self, field: &[u8]) -> Result<u64, Malformed> {
