@@ -116,7 +116,7 @@ impl Catalog {
         self.missing.extend(lost.iter().map(|base| Missing::Base { id: base.id, time_ms: base.moment.time_ms }));
 
         let head = timeline.head;
-        let oldest = timeline.bases.first().filter(|_| timeline.is_trimmed);
+        let oldest = timeline.trimmed_to();
         let segments = timeline.segments(&self.listing);
         for (number, chain) in chains(&segments).enumerate() {
             let first = chain[0];
@@ -156,7 +156,9 @@ impl Catalog {
 
     /// Keeps only one timeline. Returns whether it exists.
     pub fn select_timeline(&mut self, timeline: u64) -> bool {
-        self.lost_end.take_if(|_| self.runs.last().is_none_or(|run| run.timeline != timeline));
+        if self.runs.last().is_none_or(|run| run.timeline != timeline) {
+            self.lost_end = None;
+        }
         self.runs.retain(|run| run.timeline == timeline);
         !self.runs.is_empty()
     }

@@ -140,7 +140,7 @@ impl Periods {
                 last: head.sequence,
                 from_ms: if skips_period || is_detached { wall_ms } else { end_ms + u64::from(last.is_some()) },
                 began_ms: wall_ms,
-                confirmed_ms: last.filter(|_| step_ms.is_none()).map_or(0, |last| last.confirmed_ms),
+                confirmed_ms: if step_ms.is_some() { 0 } else { last.map_or(0, |last| last.confirmed_ms) },
                 skew_ms: clock.skew_ms,
                 step_ms: step_ms.or((!is_other_clock).then_some(0)),
                 tenure,

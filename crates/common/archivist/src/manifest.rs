@@ -142,7 +142,7 @@ impl Manifest {
     /// Builds a manifest from the objects' names, for an archive whose manifest is lost or does not exist yet. The result has no
     /// owner and no clock periods. `new_id` becomes the archive's id if the archive is empty.
     pub fn rebuild(listing: &Listing, new_id: u64) -> Manifest {
-        let newest = listing.segments.last().filter(|_| listing.needs_manifest());
+        let newest = if listing.needs_manifest() { listing.segments.last() } else { None };
         let archive = newest.or(listing.legacy_segments.last()).map_or(new_id, |head| head.archive);
 
         let segments = listing.segments.iter().filter(|segment| newest.is_some() && segment.archive == archive);
@@ -369,11 +369,15 @@ impl Timeline {
         }
     }
 
+    /// The oldest base snapshot, if the segments before it have expired.
+    pub(crate) fn trimmed_to(&self) -> Option<&Base> {
+        if self.is_trimmed { self.bases.first() } else { None }
+    }
+
     /// The segments that exist and have not expired, oldest first.
     pub(crate) fn segments(&self, listing: &Listing) -> Vec<SegmentName> {
         let mut segments = listing.ancestry(&self.head);
-        let oldest = self.bases.first().filter(|_| self.is_trimmed);
-        let first_needed = match oldest {
+        let first_needed = match self.trimmed_to() {
             Some(base) => segments.iter().position(|segment| segment.follows(&base.name)),
             None => segments.iter().position(|segment| segment.id == self.id),
         };

@@ -117,7 +117,9 @@ impl Manifest {
         self.begin_request();
         let duration_ms = retention_ms.min(self.retention.duration_ms);
         self.retention = Retention { duration_ms, confirmed_age_ms: self.age_ms, next_ms: 0 };
-        self.legacy.iter_mut().for_each(|legacy| legacy.retention_ms = 0);
+        if let Some(legacy) = &mut self.legacy {
+            legacy.retention_ms = 0;
+        }
         self.expire();
     }
 
@@ -136,7 +138,9 @@ impl Manifest {
             return None;
         }
 
-        legacy.into_iter().for_each(|legacy| legacy.is_expired = true);
+        if let Some(legacy) = legacy {
+            legacy.is_expired = true;
+        }
         Some(self.drop_before(timelines, bases))
     }
 
@@ -182,7 +186,7 @@ impl Manifest {
             Missing::Base { id, .. } => self.bases().any(|base| base.name.id == *id),
             Missing::Head(segment) => timeline_of(segment).is_some(),
             Missing::ParentOf(segment) => timeline_of(segment).is_some_and(|timeline| {
-                let oldest = timeline.bases.first().filter(|_| timeline.is_trimmed);
+                let oldest = timeline.trimmed_to();
                 oldest.is_none_or(|base| segment.follows(&base.name) || segment.base_id > base.name.id)
             }),
         }
@@ -214,7 +218,7 @@ impl Manifest {
         let oldest = self.timelines.first().filter(|timeline| timeline.is_trimmed);
         let first_kept = oldest.and_then(|timeline| timeline.segments(listing).first().map(|segment| segment.sequence));
         let segments = listing.segments.iter().filter(|it| it.archive == self.archive && Some(it.sequence) < first_kept);
-        let legacy_segments = listing.legacy_segments.iter().filter(|_| has_expired_legacy);
+        let legacy_segments = if has_expired_legacy { &listing.legacy_segments[..] } else { &[] };
 
         let oldest_id = self.bases().next().map_or(0, |base| base.name.id);
         let notes = listing.notes.iter().filter(|note| match **note {

@@ -263,7 +263,7 @@ impl Uploader {
                 self.begin_decision(member);
                 self.next_request(member)
             }
-            Phase::Deciding(progress, now) => match View::new(member, &progress, now).map_err(Failure::Io)? {
+            Phase::Deciding(progress, now) => match View::new(member, &progress, now)? {
                 Some(view) => self.decide(view, member),
                 None => {
                     let is_outdated = now_ms >= now.monotonic_ms + self.turn.round_ms();
@@ -325,7 +325,7 @@ impl Uploader {
     /// Decides whether this member writes in this round.
     fn decide(&mut self, mut view: View, member: &impl Member) -> Result<Option<Request>, Failure> {
         let now_ms = view.now.monotonic_ms;
-        let relation = view.relate(member, &self.manifest).map_err(Failure::Io)?;
+        let relation = view.relate(member, &self.manifest)?;
         let relation = self.ownership.refine(relation, &view, &self.manifest, self.manifest_ms);
         let right = self.ownership.judge(relation, &view, &self.manifest, self.process)?;
         self.forget_archived(relation, &mut view, member);
@@ -370,6 +370,9 @@ impl Uploader {
             },
         }
 
+        // A restore would silently skip or mix writes if a timeline went on with a log that does not continue it.
+        let continues_head = matches!(relation, Relation::Matches | Relation::Adjoins);
+        assert!(continues_head || right.new_timeline.is_some(), "a log that is {relation:?} must begin a timeline");
         self.write(right, view, member)
     }
 
@@ -411,18 +414,20 @@ impl Uploader {
     /// Updates the member's progress, so that it has exactly the writes that the archive lacks.
     fn forget_archived(&mut self, relation: Relation, view: &mut View, member: &impl Member) {
         let is_archived = view.is_archived(&self.manifest, relation);
-        let head = self.manifest.head().filter(|_| is_archived || matches!(relation, Relation::Matches | Relation::Adjoins));
+        let shares_head = is_archived || matches!(relation, Relation::Matches | Relation::Adjoins);
+        let head = if shares_head { self.manifest.head() } else { None };
 
         let shrunk = head.filter(|head| Some(head.last) < self.health.archived());
         if shrunk.is_some() || relation == Relation::Diverged {
             view.progress.recall();
             member.progress().recall();
         }
-        if let Some(head) = shrunk.filter(|_| !is_archived) {
+        if !is_archived && let Some(head) = shrunk {
             self.events.push(Event::Shrank { to: head.end });
         }
 
-        if let Some(position) = is_archived.then_some(view.applied).or(head.map(|head| head.last)) {
+        let archived = if is_archived { Some(view.applied) } else { head.map(|head| head.last) };
+        if let Some(position) = archived {
             let lag_ms = view.progress.lag_ms(view.now);
             view.progress.forget_upto(position);
             member.progress().forget_upto(position);
@@ -459,21 +464,31 @@ impl Uploader {
             is_new_process: self.written_at.is_none(),
         };
         let id = new_id(&mut self.rng);
-        let mut draft = Draft::new(self.with_own_lease(right, &view), view);
-        draft.events.extend((!self.is_holder()).then_some(Event::TookLease));
+        let mut draft = Draft::new(self.with_own_lease(right, &view), self.manifest.generation, view);
+        if !self.is_holder() {
+            draft.events.push(Event::TookLease);
+        }
 
         // A slow member first takes the lease, and adds its base snapshot in the next round. Otherwise the holder would always
         // renew the lease during the upload, and the manifest write would conflict.
         let mut attachments = self.jobs.attachments();
-        draft.manifest.lease.has_base = attachments.base.take_if(|_| !self.is_holder() && self.turn.is_slow()).is_some();
-        match right.new_timeline.zip(draft.view.last.clone()) {
-            Some((origin, last)) => draft.begin_timeline(origin, self.settings.product, id, &last, clock),
-            None => draft.extend(member, id, attachments, clock).map_err(Failure::Io)?,
+        let defers_base = attachments.base.is_some() && !self.is_holder() && self.turn.is_slow();
+        if defers_base {
+            attachments.base = None;
+        }
+        draft.manifest.lease.has_base = defers_base;
+        match right.new_timeline {
+            Some(origin) => {
+                let last = draft.view.last.clone().expect("a timeline begins at an entry with data");
+                draft.begin_timeline(origin, self.settings.product, id, &last, clock);
+            }
+            None => draft.extend(member, id, attachments, clock)?,
         }
 
         let manifest = &mut draft.manifest;
         manifest.retention.confirm(self.settings.retention_ms, manifest.age_ms);
         let retention_ms = manifest.retention_ms();
+        assert!(retention_ms >= self.settings.retention_ms, "nothing expires within this member's retention");
         draft.events.extend(manifest.expire().map(|oldest| Event::Expired { oldest, retention_ms }));
         if retention_ms > self.settings.retention_ms && clock.is_new_process {
             draft.events.push(Event::KeepsRetention { retention_ms });
@@ -495,7 +510,9 @@ impl Uploader {
         }
 
         // A holder that is too slow to add its base snapshot must not delay the next one.
-        manifest.next_base.claim.take_if(|_| previous.has_base);
+        if previous.has_base {
+            manifest.next_base.claim = None;
+        }
 
         // If this cluster takes the archive back, the later tenure was that of a copy, and its timestamps are dropped. It was no
         // copy if it has archived one of this member's writes.
@@ -523,7 +540,11 @@ impl Uploader {
     }
 
     fn send(&mut self, mut draft: Box<Draft>) -> Request {
+        // The conditional write compares only the last version that was read. A draft of an earlier one would undo the changes since.
+        assert_eq!(draft.parent_generation, self.manifest.generation, "a draft replaces the version that it was made from");
+
         if let Some(mut segment) = draft.segment.take() {
+            assert_eq!(draft.manifest.head(), Some(segment.0), "a new segment is the head of its manifest");
             segment.1.manifest = Some(Box::new(draft.manifest.clone()));
             self.phase = Phase::Uploading(draft);
             return Request::PutSegment(Box::new(segment));

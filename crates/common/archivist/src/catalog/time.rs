@@ -151,7 +151,9 @@ impl Run {
         let upgraded_ms = current.min_by_key(|period| period.age_ms).map_or(now_ms, |period| period.began_ms);
         let mut search = Search { segments: &self.segments[..end], time_ms, legacy_end_ms: upgraded_ms.min(now_ms), reader };
         let state = search.state_in(next)?;
-        state.map_or(Ok(()), |state| self.check_next_epoch(state, time_ms, reader))?;
+        if let Some(state) = state {
+            self.check_next_epoch(state, time_ms, reader)?;
+        }
 
         let is_just_after_base = time_ms.checked_sub(base.moment.time_ms).is_some_and(|age_ms| age_ms <= TIME_TOLERANCE_MS);
         Ok(match state {

@@ -1,12 +1,11 @@
 //! Prepares the next version of the manifest, and the segment that it adds.
 
 use super::view::{View, checksum};
-use super::{Event, Member};
+use super::{Event, Failure, Member};
 use crate::clock::{Period, WriterClock};
 use crate::manifest::{Base, Timeline};
 use crate::{BaseName, Manifest, Moment, Origin, Product, Segment, SegmentFormat, SegmentName, StateHash, TIME_TOLERANCE_MS};
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
 
@@ -17,6 +16,8 @@ const LOG_BYTES_MIN: u64 = 1 << 30;
 /// A version of the manifest that is not written yet.
 pub(super) struct Draft {
     pub(super) manifest: Manifest,
+    /// The generation of the version that `manifest` replaces.
+    pub(super) parent_generation: u64,
     /// `None` once it is sent, or if there is nothing to add.
     pub(super) segment: Option<(SegmentName, Segment)>,
     pub(super) view: View,
@@ -37,8 +38,8 @@ pub(super) struct Attachments {
 }
 
 impl Draft {
-    pub(super) fn new(manifest: Manifest, view: View) -> Draft {
-        Draft { manifest, segment: None, archived: view.applied, view, events: Vec::new(), took_ms: 0 }
+    pub(super) fn new(manifest: Manifest, parent_generation: u64, view: View) -> Draft {
+        Draft { manifest, parent_generation, segment: None, archived: view.applied, view, events: Vec::new(), took_ms: 0 }
     }
 
     /// Begins a timeline with a segment that has no entries. Its name identifies the `last` entry, so that members can check
@@ -83,7 +84,7 @@ impl Draft {
         id: u64,
         attachments: Attachments,
         clock: WriterClock,
-    ) -> Result<(), String> {
+    ) -> Result<(), Failure> {
         let head = self.manifest.head().expect("the log continues a head");
         let entries = self.read_entries(member, head.last)?;
         let bytes = entries.iter().map(|entry| entry.data.len() as u64).sum();
@@ -132,14 +133,14 @@ impl Draft {
 
     /// Reads the entries for one segment. Omits trailing entries without data, because a segment is identified by its last
     /// entry's checksum.
-    fn read_entries(&mut self, member: &impl Member, after: Position) -> Result<Vec<Entry>, String> {
+    fn read_entries(&mut self, member: &impl Member, after: Position) -> Result<Vec<Entry>, Failure> {
         let Some(goal) = self.view.last.as_ref().map(|last| last.position).filter(|goal| *goal > after) else {
             return Ok(Vec::new());
         };
 
-        let mut entries = member.read(after, goal)?;
+        let mut entries = member.read(after, goal).map_err(Failure::io)?;
         while entries.pop_if(|entry| entry.data.is_empty()).is_some() {}
-        let last = entries.last().ok_or_else(|| format!("the log no longer has the entries after {after}"))?;
+        let last = entries.last().ok_or_else(|| Failure::Io(format!("the log no longer has the entries after {after}")))?;
         if last.position < goal {
             self.archived = last.position;
             self.manifest.lease.has_backlog = true;

@@ -8,6 +8,7 @@ use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use consensus::{Entry, Position};
+use core::fmt::Display;
 use core::ops::{DerefMut, RangeInclusive};
 use identity::History;
 
@@ -28,8 +29,11 @@ pub struct Settings {
     pub has_data: bool,
 }
 
-/// Read access to the running member. Errors are strings, because they are only displayed.
+/// Read access to the running member.
 pub trait Member {
+    /// Why the log cannot be read.
+    type Error: Display;
+
     fn now(&self) -> Now;
 
     /// A lower and an upper bound of the object store's wall clock, if known.
@@ -44,11 +48,11 @@ pub trait Member {
 
     fn history(&self) -> History;
 
-    fn find(&self, position: Position) -> Result<LogLookup, String>;
+    fn find(&self, position: Position) -> Result<LogLookup, Self::Error>;
 
     /// Reads about [`SEGMENT_BYTES`] of the entries after `after`, up to `last`. Returns no entries if the log was compacted
     /// beyond `after`.
-    fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>, String>;
+    fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>, Self::Error>;
 }
 
 /// The result of looking up a position in the member's log.

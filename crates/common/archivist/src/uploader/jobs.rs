@@ -204,7 +204,9 @@ impl Jobs {
 
     /// Called when the latest draft has become the manifest.
     pub(super) fn on_committed(&mut self, added_hash: bool) {
-        self.attachments.hash.take_if(|_| added_hash);
+        if added_hash {
+            self.attachments.hash = None;
+        }
         if self.has_drafted_findings {
             self.audit.forget_findings();
         }

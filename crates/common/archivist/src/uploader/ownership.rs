@@ -163,7 +163,8 @@ impl Ownership {
             Relation::Empty => right(When::Now, None),
             Relation::Matches | Relation::Adjoins if manifest.generation == 0 => right(When::Now, None),
             Relation::Matches | Relation::Adjoins if tenure.is_some() => right(When::InTurn, tenure),
-            _ => right(When::OwnerIsSilent, tenure.filter(|_| self.has_seen_own_tenure)),
+            _ if self.has_seen_own_tenure => right(When::OwnerIsSilent, tenure),
+            _ => right(When::OwnerIsSilent, None),
         }
     }
 

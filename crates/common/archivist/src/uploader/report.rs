@@ -1,7 +1,7 @@
 //! The failures and events that an uploader reports to the operator.
 
 use crate::{Missing, Moment, Origin, Product};
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use thiserror::Error;
 
 /// A lasting reason why a member cannot keep the archive restorable.
@@ -36,6 +36,12 @@ impl Failure {
     pub fn needs_adoption(&self) -> bool {
         use Failure::{CorruptManifest, OtherHistory, OtherSite, Replaced, Vanished};
         matches!(self, OtherSite | OtherHistory | Vanished | CorruptManifest | Replaced)
+    }
+}
+
+impl Failure {
+    pub(super) fn io(error: impl ToString) -> Failure {
+        Failure::Io(error.to_string())
     }
 }
 

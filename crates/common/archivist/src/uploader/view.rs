@@ -1,9 +1,8 @@
 //! A member's state at one moment, and how its log relates to the archive.
 
-use super::{LogLookup, Member};
+use super::{Failure, LogLookup, Member};
 use crate::{Manifest, Now, Progress};
 use alloc::collections::BTreeSet;
-use alloc::string::String;
 use consensus::{Entry, Position};
 use identity::History;
 
@@ -40,9 +39,9 @@ pub(super) enum Relation {
 impl View {
     /// `progress` was taken from the member at `now`. Returns `None` until the member's log has its applied position: an entry is
     /// applied once a quorum has it, and until then this log may have uncommitted entries before it.
-    pub(super) fn new(member: &impl Member, progress: &Progress, now: Now) -> Result<Option<View>, String> {
+    pub(super) fn new(member: &impl Member, progress: &Progress, now: Now) -> Result<Option<View>, Failure> {
         let Some((applied, point)) = progress.applied() else { return Ok(None) };
-        let last = match member.find(applied)? {
+        let last = match member.find(applied).map_err(Failure::io)? {
             LogLookup::Found(last) => Some(last),
             LogLookup::Start => None,
             LogLookup::Compacted | LogLookup::Absent => return Ok(None),
@@ -58,7 +57,7 @@ impl View {
         }))
     }
 
-    pub(super) fn relate(&self, member: &impl Member, manifest: &Manifest) -> Result<Relation, String> {
+    pub(super) fn relate(&self, member: &impl Member, manifest: &Manifest) -> Result<Relation, Failure> {
         let Some(head) = manifest.head() else { return Ok(Relation::Empty) };
         if manifest.end() > self.applied {
             return Ok(Relation::Behind);
@@ -67,14 +66,14 @@ impl View {
         // The newest base snapshot may lie after the head. If this log has a write in between, a replay on that snapshot would
         // skip it.
         if let Some(base) = manifest.newest_base().map(|base| base.name.position).filter(|base| *base > head.last) {
-            match member.find(base.min(self.applied))? {
+            match member.find(base.min(self.applied)).map_err(Failure::io)? {
                 LogLookup::Found(entry) if entry.position != head.last => return Ok(Relation::Diverged),
                 LogLookup::Absent if base.index != 0 => return Ok(Relation::Diverged),
                 _ => {}
             }
         }
 
-        Ok(match member.find(head.last)? {
+        Ok(match member.find(head.last).map_err(Failure::io)? {
             LogLookup::Found(entry) if entry.position == head.last && checksum(&entry) == head.last_checksum => Relation::Matches,
             LogLookup::Found(_) | LogLookup::Absent => Relation::Diverged,
             LogLookup::Start => Relation::Adjoins,

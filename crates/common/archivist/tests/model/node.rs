@@ -7,6 +7,7 @@ use consensus::{DirId, DirIds, Entry, NodeId, Position};
 use identity::{History, Lineage};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::ops::{DerefMut, RangeInclusive};
 use std::rc::Rc;
 
@@ -134,6 +135,8 @@ impl Node {
 }
 
 impl Member for Replica<'_> {
+    type Error = Infallible;
+
     fn now(&self) -> Now {
         self.node.now(self.now_ms)
     }
@@ -162,7 +165,7 @@ impl Member for Replica<'_> {
         }
     }
 
-    fn find(&self, position: Position) -> Result<LogLookup, String> {
+    fn find(&self, position: Position) -> Result<LogLookup, Infallible> {
         let log = &self.cluster.log[self.node.compacted..=self.node.applied];
         Ok(match log.binary_search_by_key(&position, |commit| commit.entry.position) {
             Ok(index) => {
@@ -174,7 +177,7 @@ impl Member for Replica<'_> {
         })
     }
 
-    fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>, String> {
+    fn read(&self, after: Position, last: Position) -> Result<Vec<Entry>, Infallible> {
         let log = &self.cluster.log[self.node.compacted..=self.node.applied];
         let entries = log.iter().map(|commit| &commit.entry).skip_while(|entry| entry.position != after).skip(1);
         Ok(entries.take_while(|entry| entry.position <= last).take(self.config.read_entries_max).cloned().collect())
