@@ -90,7 +90,7 @@ pub(super) async fn resolve(ctx: &Context, client: &Client, member: &str) -> Res
 /// Returns the ID of the member with this ID or name.
 pub(crate) async fn find(client: &Client, id_or_name: &str) -> Result<u64> {
     let members = list(client).await?.members;
-    let by_id = members.iter().find(|member| member_id(id_or_name) == Ok(member.id));
+    let by_id = members.iter().find(|member| member_id(id_or_name).is_ok_and(|id| id == member.id));
     let by_name: Vec<_> = members.iter().filter(|member| member.name == id_or_name).collect();
     match (by_id, &by_name[..]) {
         (Some(member), _) | (None, &[member]) => Ok(member.id),
