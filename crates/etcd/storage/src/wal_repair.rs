@@ -80,7 +80,10 @@ fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(
     }
     let has_peers = members.iter().any(|peer| peer.id != identity.member().0 && !peer.is_learner);
     // The repair drops the entries that the data file covers, so every page must be intact, and not only those that loading reads.
-    let is_corrupt = machine.map_or(Ok(false), |machine| has_corrupt_page(machine.values().file()))?;
+    let is_corrupt = match machine {
+        Some(machine) => has_corrupt_page(machine.values().file())?,
+        None => false,
+    };
     // A corrupt data file covers nothing. Its own repair follows, and replays the new WAL.
     let covered = if is_corrupt { Position::ZERO } else { applied };
     let plan = CorruptWal { root, wal: member.wal_location.disk(root), identity, covered, has_peers }.plan(error, now)?;

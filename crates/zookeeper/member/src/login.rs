@@ -10,7 +10,7 @@ use crate::reply::EncodedReply;
 use crate::{ConnectionId, DigestAlgorithm};
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::{vec, vec::Vec};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -109,12 +109,12 @@ impl Authenticator<'_> {
                 CLIENTS.verify(&nonce, token, |user| users?.get(user).map(String::as_str))
             }
             LoginStage::Verifying { .. } => unreachable!("input is paused while a token is being verified"),
-            LoginStage::Finished => Err("the SASL exchange has already finished"),
+            LoginStage::Finished => return Some(self.reject_login(xid, "the SASL exchange has already finished")),
         };
 
         Some(match result {
             Ok(verified) => self.accept_login(xid, verified.user, Some(verified.reply.as_bytes())),
-            Err(reason) => self.reject_login(xid, reason),
+            Err(error) => self.reject_login(xid, &error.to_string()),
         })
     }
 
