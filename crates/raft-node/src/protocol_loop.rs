@@ -47,7 +47,7 @@ pub(crate) enum FromReplica {
     Roster(Roster),
 }
 
-pub(crate) struct ProtocolLoop {
+pub(crate) struct NodeProtocolIo {
     protocol: replica::ProtocolLoop<Raft>,
     transport: Arc<Transport>,
     disk: DiskQueues,
@@ -65,7 +65,7 @@ pub(crate) struct ProtocolLoop {
     received: Option<Box<ReceivedSnapshot>>,
 }
 
-impl ProtocolLoop {
+impl NodeProtocolIo {
     pub(crate) fn new(
         runner: ProtocolRunner<Raft>,
         transport: Arc<Transport>,
@@ -74,7 +74,7 @@ impl ProtocolLoop {
         leadership: watch::Sender<Leadership>,
         roster: Roster,
     ) -> Self {
-        ProtocolLoop {
+        NodeProtocolIo {
             protocol: replica::ProtocolLoop::new(runner, transport.shared.clock.now()),
             contacts: ContactTracker::new(transport.shared.options.election_timeout / 2, |id| id.to_string()),
             transport,
@@ -182,13 +182,13 @@ impl ProtocolLoop {
 }
 
 /// Withdraws the token however the loop ends.
-impl Drop for ProtocolLoop {
+impl Drop for NodeProtocolIo {
     fn drop(&mut self) {
         self.publish(Leadership::default());
     }
 }
 
-impl ProtocolIo for ProtocolLoop {
+impl ProtocolIo for NodeProtocolIo {
     type Core = Raft;
     type PeerEvent = PeerEvent;
     type DiskEvent = LocalEvent;

@@ -5,7 +5,7 @@ use crate::codec::Codec;
 use crate::disk::{DATA_LOST, DIVERGED, Directory, DiskQueues, Metadata, REMOVED, SERIALIZER_EXIT_TIMEOUT};
 use crate::machine::Machine;
 use crate::peer::{self, Transport};
-use crate::protocol_loop::{LocalEvent, ProtocolLoop};
+use crate::protocol_loop::{LocalEvent, NodeProtocolIo};
 use crate::recorder::Recorder;
 use crate::replica_loop::{BATCH_DELAY_MAX, ReplicaInput, ReplicaLoop};
 use crate::shared::{Shared, wait_until};
@@ -182,7 +182,7 @@ impl<S: StateMachine> Supervisor<S> {
         let calls = Arc::new(Calls::new(to_replica.clone(), shared.clone(), Ticks(self.ticks.subscribe())));
 
         let inputs = ProtocolInputQueues { peers, disk, replica: from_replica };
-        let protocol_loop = ProtocolLoop::new(runner, transport.clone(), queues, peers_file, leadership, roster);
+        let protocol_loop = NodeProtocolIo::new(runner, transport.clone(), queues, peers_file, leadership, roster);
         transport.spawn(protocol_loop.run(inputs, move |messages| drop(to_replica.send(ReplicaInput::Protocol(messages)))));
 
         Ok(Member { transport, calls, directory, _space_monitor })
