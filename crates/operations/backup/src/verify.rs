@@ -6,7 +6,7 @@ use crate::opened::{Archive, MANIFEST_LOST, REPEATS_MAX};
 use crate::output::{describe_point, moment_json, print};
 use crate::zookeeper::TreeLoader;
 use anyhow::{Result, anyhow, bail};
-use archive::{Product, Range, VerifiedRange, format_duration};
+use archive::{Moment, Product, Range, VerifiedRange, format_duration};
 use clap::Args;
 use cli::progress::with_progress;
 use cli::scratch::ScratchDir;
@@ -24,6 +24,21 @@ pub struct VerifyArgs {
     /// Do not replay the archive. Only check that no object is missing, and that a sample of the latest state is readable
     #[arg(long)]
     pub(crate) no_replay: bool,
+}
+
+/// A range that was replayed or sampled.
+struct CheckedRange {
+    timeline: u64,
+    first: Moment,
+    last: Moment,
+    /// The point at which a replay has matched the recorded hash, if any.
+    result: Result<Option<u64>>,
+}
+
+impl From<VerifiedRange> for CheckedRange {
+    fn from(VerifiedRange { timeline, first, last, result }: VerifiedRange) -> CheckedRange {
+        CheckedRange { timeline, first, last, result: result.map_err(Into::into) }
+    }
 }
 
 /// Returns whether the archive is intact and recent enough.
@@ -61,18 +76,18 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<bool> {
 }
 
 /// Reads a sample of the objects from the newest base snapshot on.
-fn check_latest(archive: &Archive) -> Vec<VerifiedRange> {
+fn check_latest(archive: &Archive) -> Vec<CheckedRange> {
     let catalog = &archive.contents.catalog;
     let latest = catalog.runs().last().and_then(|run| Some((run.bases.last()?.moment, run.range()?)));
     let check = |(first, Range { timeline, last, .. })| {
         let result = catalog.sample_of_latest().iter().try_for_each(|name| archive.store.check_readable(name));
-        VerifiedRange { timeline, first, last, result: result.map(|()| None) }
+        CheckedRange { timeline, first, last, result: result.map(|()| None).map_err(Into::into) }
     };
     latest.map(check).into_iter().collect()
 }
 
 /// Omits the ranges that retention deletes meanwhile.
-fn verify_retained(archive: &mut Archive) -> Result<Vec<VerifiedRange>> {
+fn verify_retained(archive: &mut Archive) -> Result<Vec<CheckedRange>> {
     let scratch = ScratchDir::inside(&std::env::temp_dir())?;
     for _ in 0..=REPEATS_MAX {
         let catalog = &archive.contents.catalog;
@@ -81,14 +96,14 @@ fn verify_retained(archive: &mut Archive) -> Result<Vec<VerifiedRange>> {
             Product::ZooKeeper => archive::verify(&*archive.store, catalog, &mut TreeLoader),
         })?;
         if verified.iter().all(|range| range.result.is_ok()) {
-            return Ok(verified);
+            return Ok(verified.into_iter().map(CheckedRange::from).collect());
         }
 
         archive.contents = archive.read_again()?;
         let bases = || archive.contents.catalog.runs().iter().flat_map(|run| &run.bases);
         verified.retain(|range| bases().any(|base| base.moment == range.first));
         if !verified.is_empty() {
-            return Ok(verified);
+            return Ok(verified.into_iter().map(CheckedRange::from).collect());
         }
     }
     Err(anyhow!("the archive expires faster than it can be verified; raise the members' retention"))
@@ -109,12 +124,12 @@ fn check_age(archive: &Archive, started: Duration, max_age: Duration) -> Option<
     (distance > max_age).then(|| format!("the archive ends with {end}, more than {} {advice}", format_duration(max_age)))
 }
 
-fn describe(product: Product, range: &VerifiedRange, is_replayed: bool) -> (String, Value) {
+fn describe(product: Product, range: &CheckedRange, is_replayed: bool) -> (String, Value) {
     let (state, detail) = match &range.result {
         Ok(Some(point)) => ("ok", format!("the hash at {} matches the cluster's", product.point(*point))),
         Ok(None) if !is_replayed => ("ok", "the objects exist, and a sample is readable".to_owned()),
         Ok(None) => ("ok", "the checksums match; the cluster recorded no hash in this range".to_owned()),
-        Err(error) => ("damaged", error.to_string()),
+        Err(error) => ("damaged", format!("{error:#}")),
     };
 
     let last = describe_point(product, range.timeline, range.last);

@@ -78,7 +78,7 @@ async fn run_workload(
     let workload = async {
         let (clients, stats) = clients::run(clients, options, &value, &bar).await?;
         is_done.set(true);
-        Ok::<_, String>((clients, meter.stop(stats)))
+        anyhow::Ok((clients, meter.stop(stats)))
     };
     let writes = async {
         let Some(writer) = writer else { return Ok(None) };

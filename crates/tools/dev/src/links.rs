@@ -109,7 +109,7 @@ mod tests {
         let mut cluster = ClusterView::new(ClusterKind::Etcd, (1..=3).map(|i| (format!("m{i}"), url(i), url(i + 10))));
         let names = |one: &str, other: &str| [one.to_owned(), other.to_owned()];
         cluster.on_start(0, 101);
-        assert_eq!(resolve_link(&cluster, &names("m3", "m1")), Ok([2, 0]), "a member can be partitioned while it is down");
+        assert_eq!(resolve_link(&cluster, &names("m3", "m1")).unwrap(), [2, 0], "a member can be partitioned while it is down");
         assert!(resolve_link(&cluster, &names("m1", "m4")).is_err_and(|error| error.to_string().contains("unknown member m4")));
         assert!(resolve_link(&cluster, &names("m1", "m1")).is_err_and(|error| error.to_string().contains("no link to itself")));
         cluster.members[1].removed = true;

@@ -5,7 +5,7 @@ use super::flavor::ClusterKind;
 use super::plan::{self, MemberPlan};
 use super::supervisor::{Supervisor, SupervisorInput};
 use super::writer::TargetCluster;
-use anyhow::{Context, Result};
+use anyhow::Result;
 use etcd_client::{TlsArgs, add_member, remove_member};
 
 /// A requested membership change and its result.

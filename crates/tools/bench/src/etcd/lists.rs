@@ -77,7 +77,7 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
             let writers = (0..clients.clients as usize).map(|index| Scheduled { client: writer(index), schedule }).collect();
             stats.merge(&drive(writers, options.total, progress_callback(&bar)).await?);
             if start.elapsed() >= duration_min {
-                return Ok::<_, String>(meter.stop(stats));
+                return anyhow::Ok(meter.stop(stats));
             }
         }
     };

@@ -83,7 +83,7 @@ pub(super) async fn run(
             for task in running {
                 clients.push(task.await.expect("client task panicked")?);
             }
-            Ok::<(), String>(())
+            anyhow::Ok(())
         })
         .await?;
     drop(tasks);
