@@ -19,7 +19,7 @@ pub struct Config {
     /// The configuration version, or 0 if it has never changed. Learners send it to the leader. A Java leader rejects a learner
     /// with a newer version.
     pub configuration_version: u64,
-    /// Enables dynamic reconfiguration. If set, `configuration` and `configuration_version` are ignored and `earlier` must be
+    /// Enables dynamic reconfiguration. If set, `configuration` and `configuration_version` are ignored and `previous_configurations` must be
     /// empty. If `None`, the membership is fixed at startup. zoo.cfg: reconfigEnabled.
     pub reconfiguration: Option<ReconfigSetup>,
     /// The unit of `init_limit` and `sync_limit`. zoo.cfg: tickTime.
