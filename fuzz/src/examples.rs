@@ -97,7 +97,8 @@ pub(crate) fn entries() -> Vec<Vec<u8>> {
 
 /// A history that creates a user and a role, enables auth, and issues authenticated requests.
 fn auth_history() -> Vec<u8> {
-    let (root, key) = (|| Bytes::from_static(b"root"), || Bytes::from_static(b"k"));
+    let root = || Bytes::from_static(b"root");
+    let key = || Bytes::from_static(b"k");
     let permission = Permission { kind: PermissionKind::ReadWrite, key: key(), range_end: Bytes::from_static(b"\0") };
     let put = Command::Put(PutRequest { key: key(), prev_kv: true, ..PutRequest::default() });
     let commands = [
@@ -232,7 +233,8 @@ pub(crate) fn transactions() -> Vec<Vec<u8>> {
 
 pub(crate) fn watches() -> Vec<Vec<u8>> {
     let create = |key: &str, range_end: &str, start_revision: i64| {
-        let (key, range_end) = (key.to_owned().into(), range_end.to_owned().into());
+        let key = key.to_owned().into();
+        let range_end = range_end.to_owned().into();
         RequestUnion::CreateRequest(WatchCreateRequest { key, range_end, start_revision, prev_kv: true, ..Default::default() })
     };
     let requests = [

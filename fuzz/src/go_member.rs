@@ -20,7 +20,8 @@ pub(crate) fn run(data: &[u8]) {
 /// Reading a segment must terminate, either at its end or with a corruption error.
 fn read(bytes: &[u8]) {
     for is_last in [false, true] {
-        let (mut reader, mut segment) = (WalReader::default(), SegmentReader::new(bytes, bytes.len() as u64, is_last));
+        let mut reader = WalReader::default();
+        let mut segment = SegmentReader::new(bytes, bytes.len() as u64, is_last);
         let mut records = 0;
         while let Ok(Some(record)) = reader.next(&mut segment) {
             records += 1;

@@ -9,7 +9,8 @@ use zookeeper_wire::request;
 const LIMIT: usize = 1 << 16;
 
 fn packets(bytes: &[u8], size: usize) -> (Vec<ReceivedPacket>, bool) {
-    let (mut buffer, mut packets) = (BytesMut::new(), Vec::new());
+    let mut buffer = BytesMut::new();
+    let mut packets = Vec::new();
     for chunk in bytes.chunks(size) {
         buffer.extend_from_slice(chunk);
         loop {
@@ -26,7 +27,8 @@ fn packets(bytes: &[u8], size: usize) -> (Vec<ReceivedPacket>, bool) {
 /// Scans for the end of a snapshot. Returns the body length, bytes consumed and whether it is complete, or `None` if invalid.
 fn scanned(bytes: &[u8], size: usize) -> Option<(usize, usize, bool)> {
     let mut scanner = SnapshotEndFinder::new(LIMIT);
-    let (mut body, mut used) = (0, 0);
+    let mut body = 0;
+    let mut used = 0;
     for chunk in bytes.chunks(size) {
         let scanned = scanner.scan(chunk).ok()?;
         body += scanned.body;

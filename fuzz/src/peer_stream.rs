@@ -32,7 +32,8 @@ pub(crate) fn run(data: &[u8]) {
 
 async fn body(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
     let mut reader = stream_reader::get(join(first.chain(second), sink()), "/", &HeaderMap::new()).await.ok()?.into_body();
-    let (mut body, mut total) = (Vec::new(), 0);
+    let mut body = Vec::new();
+    let mut total = 0;
     while let Ok((count, bytes)) = reader.read(Some((&mut body).limit(1 << 20))).await {
         body.extend_from_slice(&bytes);
         total += count;

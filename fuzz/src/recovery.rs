@@ -55,7 +55,8 @@ pub(crate) fn run(data: &[u8]) {
     let Ok(mut log) = Log::open(&disk.disk(), OPTIONS, IDENTITY) else { return };
     let recovered = entries(&log);
     let last = log.last();
-    let (term, hard_state) = (last.epoch.max(log.hard_state().epoch).saturating_add(1), log.hard_state());
+    let term = last.epoch.max(log.hard_state().epoch).saturating_add(1);
+    let hard_state = log.hard_state();
     if last.index > u64::MAX / 2 || term > u64::MAX / 2 || hard_state.committed > last.index {
         return;
     }

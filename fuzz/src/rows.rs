@@ -18,7 +18,8 @@ pub(crate) fn run(data: &[u8]) {
     let mut data = data;
     let at = Revision::new(300, 1);
     if let Some(change) = decode_change(at, Bytes::copy_from_slice(data)) {
-        let (mut row, mut mark) = (Vec::new(), Vec::new());
+        let mut row = Vec::new();
+        let mut mark = Vec::new();
         encode_change(&change, &mut row);
         assert_eq!(row, data);
         encode_mark(&change, &mut mark);

@@ -6,7 +6,8 @@ use zookeeper_wire::txn::{decode, encode, origin_of, position_of};
 
 pub(crate) fn run(data: &[u8]) {
     let payload = Bytes::copy_from_slice(data);
-    let (position, origin) = (position_of(&payload), origin_of(&payload));
+    let position = position_of(&payload);
+    let origin = origin_of(&payload);
     let Ok(txn) = decode(&payload) else { return };
     assert_eq!(position, Some(txn.header.position));
     assert_eq!(origin, Some((txn.header.session, txn.header.cxid)));

@@ -43,7 +43,8 @@ fn write(store: &mut OpenedStoreParts, position: Position, number: u64) -> TxnId
 }
 
 pub(crate) fn run(data: &[u8]) {
-    let (disk, written) = (SERVER.0.copy(), &SERVER.1);
+    let disk = SERVER.0.copy();
+    let written = &SERVER.1;
     corrupt_files(&disk, "version-2", data);
     let Ok(mut store) = open(&disk.disk(), OPTIONS) else { return };
     let mut recovered = log_txns(&store, 1_000);

@@ -29,7 +29,9 @@ fn fuzz_briefly(name: &str) {
     let worker = thread::spawn(move || {
         let examples = (target.examples)();
         examples.iter().for_each(|example| run_input(&target, example));
-        let (start, mut rng, mut inputs) = (Instant::now(), Rng::new(seed), 0);
+        let start = Instant::now();
+        let mut rng = Rng::new(seed);
+        let mut inputs = 0;
         while start.elapsed() < Duration::from_secs_f64(seconds) {
             // Each input uses a forked RNG, so the state reported here reproduces the entire batch.
             progress_tx.send(rng.clone()).expect("watchdog is running");

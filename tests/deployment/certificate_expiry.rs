@@ -35,7 +35,8 @@ fn etcd_member_reports_expiry() {
         let [certificate, key] = ["cert", "key"].map(|kind| format!("--{kind}-file={pem}"));
         let secure_port = format!("--listen-metrics-urls=https://127.0.0.1:{}", free_ports(1)[0]);
         let cluster = Cluster::start_with(&[Kind::Quorate], &[&certificate, &key, &secure_port], &[]);
-        let (member, text) = (&cluster.members[0], warning.unwrap_or("own.pem expire"));
+        let member = &cluster.members[0];
+        let text = warning.unwrap_or("own.pem expire");
         assert_eq!(
             [member.log_contains(&[text]), check(&["--", &certificate, &key, &secure_port]).contains(text)],
             [warning.is_some(); 2],
@@ -50,11 +51,12 @@ fn etcd_member_reports_expiry() {
 fn zookeeper_server_reports_expiry() {
     let pki = Pki::new("authority", ECDSA);
     for (days, warning) in CASES {
-        let (port, store) =
-            (format!("secureClientPort={}", free_ports(1)[0]), format!("ssl.keyStore.location={}", issue(&pki, days)));
+        let port = format!("secureClientPort={}", free_ports(1)[0]);
+        let store = format!("ssl.keyStore.location={}", issue(&pki, days));
         let settings = [&port, &store, "ssl.clientAuth=none", "secureClientPortAddress=127.0.0.1"];
         let ensemble = Ensemble::start_with(&[zookeeper::Kind::Quorate], &Setup { settings: &settings, ..Setup::default() });
-        let (server, text) = (&ensemble.servers[0], warning.unwrap_or("own.pem expire"));
+        let server = &ensemble.servers[0];
+        let text = warning.unwrap_or("own.pem expire");
         let checked = check(&[server.config.to_str().unwrap()]);
         assert_eq!([server.log().contains(text), checked.contains(text)], [warning.is_some(); 2], "{days} days");
         assert_eq!(server.metric(&format!("zk_{METRIC}")).as_deref().map(days_until), Some(days));

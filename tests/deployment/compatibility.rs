@@ -87,7 +87,8 @@ fn reference_pages_are_up_to_date() {
             .map(|file| (file.file_name().to_string_lossy().into(), fs::read_to_string(file.path()).expect("read page")))
             .collect()
     };
-    let (expected, found) = (pages(dir.path()), pages(&reference()));
+    let expected = pages(dir.path());
+    let found = pages(&reference());
     assert!(expected.keys().eq(found.keys()), "docs/reference/ should contain exactly {:?}", expected.keys());
     for (name, text) in &expected {
         assert!(found[name] == *text, "docs/reference/{name} is out of date; run `cargo xtask fix`");
@@ -164,7 +165,8 @@ fn alerts_are_documented_and_use_documented_metrics() {
     let text = |name: String| fs::read_to_string(docs.join(name)).expect("read file");
     let metric_pattern = regex::Regex::new(r"\b(\w+)\{\w*job").expect("valid regex");
     for system in ["etcd", "zookeeper"] {
-        let (rules, manual) = (text(format!("prometheus/{system}-alerts.yml")), text(format!("{system}/monitoring.md")));
+        let rules = text(format!("prometheus/{system}-alerts.yml"));
+        let manual = text(format!("{system}/monitoring.md"));
         let documented: BTreeSet<String> = rows(&format!("{system}-metrics.md")).into_iter().map(|row| row[0].clone()).collect();
         for name in metric_pattern.captures_iter(&rules).map(|found| found[1].to_owned()).filter(|name| name != "up") {
             let family = ["_bucket", "_sum", "_count"].iter().find_map(|part| name.strip_suffix(part));

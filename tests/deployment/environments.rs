@@ -103,7 +103,8 @@ fn srv_lookup_asks_the_name_servers_in_order() {
         let mut cluster = Cluster::assemble(&[Kind::Quorate], &[Addresses::of_host("m1")], &[], &[]);
         cluster.respawn_all();
         let dir = tempfile::tempdir().unwrap();
-        let (settings, etcdctl) = (dir.path().join("resolv.conf"), dir.path().join("etcdctl"));
+        let settings = dir.path().join("resolv.conf");
+        let etcdctl = dir.path().join("etcdctl");
         fs::write(&settings, "nameserver 127.0.0.2\nnameserver 127.0.0.3\nnameserver 127.0.0.4\n").unwrap();
         assert!(
             Command::new("mount")

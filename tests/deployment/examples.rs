@@ -263,7 +263,9 @@ fn kubeadm_manifest_starts_member() {
     let hosts = Hosts::start(vec![("node-1".to_owned(), pod)], &ETCD_PORTS, &["/var/lib/etcd"]);
     hosts.wait_healthy();
     let file = |name: &str| pki.path(name).display().to_string();
-    let (ca, cert, key) = (file("ca.crt"), file("server.crt"), file("server.key"));
+    let ca = file("ca.crt");
+    let cert = file("server.crt");
+    let key = file("server.key");
     let health = hosts.exec(0, &["etcdctl", "--cacert", &ca, "--cert", &cert, "--key", &key, "endpoint", "health"]);
     assert!(health.contains(" is healthy: "), "{health}");
     hosts.stop();

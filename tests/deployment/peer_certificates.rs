@@ -142,7 +142,8 @@ fn zookeeper_accepts_a_shared_certificate_without_hosts_during_its_renewal() {
 
 #[test]
 fn zookeeper_uses_separate_stores_for_each_direction() {
-    let (servers, clients) = (Pki::new("servers", ECDSA), Pki::new("clients", ECDSA));
+    let servers = Pki::new("servers", ECDSA);
+    let clients = Pki::new("clients", ECDSA);
     let server = key_store(&servers, "server", "server", &MEMBER.replace(",clientAuth", ""));
     key_store(&clients, "client", "client", &format!("{CLIENT}subjectAltName=IP:127.0.0.1\n"));
     clients.openssl(&[
@@ -169,7 +170,8 @@ fn zookeeper_uses_separate_stores_for_each_direction() {
 
 #[test]
 fn zookeeper_verifies_clients_with_the_server_trust_store() {
-    let (port, clients) = (free_ports(1)[0], Pki::new("clients", ECDSA));
+    let port = free_ports(1)[0];
+    let clients = Pki::new("clients", ECDSA);
     let (servers, tls) = secure_client_port(port);
     let application = key_store(&clients, "application", "application", CLIENT);
     let trust_store = format!("ssl.server.trustStore.location={}", clients.path("ca.crt").display());

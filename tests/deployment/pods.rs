@@ -127,7 +127,8 @@ fn new_cluster_restores_a_backup(product: Product) {
         set.stop(ordinal);
         set.lose_volume(ordinal);
     }
-    (set.backup, set.restore) = (None, Some(archive));
+    set.backup = None;
+    set.restore = Some(archive);
     set.start(0);
     set.start(1);
     set.wait_ready(2);
@@ -170,7 +171,8 @@ fn pod_restores_the_given_point_and_timeline() {
         set.stop(0);
         set.lose_volume(0);
 
-        (set.backup, set.restore) = (None, Some(archive));
+        set.backup = None;
+        set.restore = Some(archive);
         set.variables = vec![("QUORATE_POD_RESTORE_TIMELINE", "7")];
         set.start(0);
         wait("the rejection", || fs::read_to_string(set.path("0.log")).unwrap().contains("the archive has no timeline 7"));

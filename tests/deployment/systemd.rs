@@ -39,7 +39,8 @@ fn etcd_unit_restarts_only_on_transient_errors() {
     let [client, peer] = [0, 1].map(|i| format!("http://127.0.0.1:{}", free_ports(2)[i]));
     let secure = client.replace("http", "https");
     let listen = |url: &str| [format!("--listen-client-urls={url}"), format!("--advertise-client-urls={url}")];
-    let ([listen_taken, advertise_taken], [listen_secure, advertise_secure]) = (listen(&taken), listen(&secure));
+    let [listen_taken, advertise_taken] = listen(&taken);
+    let [listen_secure, advertise_secure] = listen(&secure);
     let peers = [
         format!("--listen-peer-urls={peer}"),
         format!("--initial-advertise-peer-urls={peer}"),
@@ -77,7 +78,8 @@ fn zookeeper_unit_restarts_only_on_transient_errors() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("bind listener");
     let port = taken.local_addr().expect("get local address").port();
     fs::create_dir_all(root.path().join("etcd/member/snap")).expect("create directory");
-    let (data, etcd_dir) = (root.path().join("data").display().to_string(), root.path().join("etcd").display().to_string());
+    let data = root.path().join("data").display().to_string();
+    let etcd_dir = root.path().join("etcd").display().to_string();
     for (text, code) in [
         (format!("dataDir={data}\ntickTime=soon"), fatal_code),
         ("dataDir=/dev/null/data".to_owned(), fatal_code),

@@ -38,9 +38,12 @@ struct Client<C> {
 
 impl<C: Connection> Client<C> {
     fn start(address: String) -> Client<C> {
-        let (connection, stop) = (Arc::new(Mutex::new(None)), Arc::new(AtomicBool::new(false)));
+        let connection = Arc::new(Mutex::new(None));
+        let stop = Arc::new(AtomicBool::new(false));
         let failures: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (shared_connection, should_stop, shared_failures) = (connection.clone(), stop.clone(), failures.clone());
+        let shared_connection = connection.clone();
+        let should_stop = stop.clone();
+        let shared_failures = failures.clone();
         let thread = std::thread::spawn(move || {
             let mut written = 0;
             while !should_stop.load(Ordering::Relaxed) {

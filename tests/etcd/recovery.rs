@@ -51,7 +51,8 @@ fn single_survivor_recovers_from_quorum_loss() {
     cluster.kill_all();
 
     // An incorrect `--wal-dir` is rejected and left empty.
-    let (empty_dir, dir) = (tempfile::tempdir().expect("create temp dir"), cluster.members[0].data_dir().display().to_string());
+    let empty_dir = tempfile::tempdir().expect("create temp dir");
+    let dir = cluster.members[0].data_dir().display().to_string();
     for command in ["recover", "to-etcd"] {
         let output = quorate(&[command, &dir, &format!("--wal-dir={}", empty_dir.path().display())]);
         assert!(!output.status.success() && stderr_text(&output).contains("omit --wal-dir"), "{}", stderr_text(&output));
@@ -93,7 +94,8 @@ fn single_survivor_recovers_from_quorum_loss() {
 
     // A new member catches up from the recovered one.
     let joiner = cluster.joiner(Kind::Quorate);
-    let (name, peer) = (cluster.members[joiner].name.clone(), cluster.members[joiner].peer.clone());
+    let name = cluster.members[joiner].name.clone();
+    let peer = cluster.members[joiner].peer.clone();
     client(&cluster.members[0], &format!("member add {name} --peer-urls {peer}"));
     let initial = format!("m1={},{name}={peer}", cluster.members[0].peer);
     cluster.members[joiner].set_flag("--initial-cluster", Some(Path::new(&initial)));

@@ -29,7 +29,8 @@ fn audit_log_names_every_change_and_attempt() {
     let [root_token, eve_token] = ["root", "eve\n\u{2028}"].map(|name| {
         anonymous("auth/authenticate", json!({"name": name, "password": SECRET}))["token"].as_str().unwrap().to_owned()
     });
-    let (root, eve) = (|path, body| post(member, path, &root_token, &body), |path, body| post(member, path, &eve_token, &body));
+    let root = |path, body| post(member, path, &root_token, &body);
+    let eve = |path, body| post(member, path, &eve_token, &body);
     let grpc = |arguments: &[&str]| {
         let options = ["--endpoints", &member.client, "--user", &format!("root:{SECRET}"), "--timeout=60s"];
         let output = Command::new(quorate_binary()).args(arguments).args(options).output().unwrap();
@@ -67,7 +68,8 @@ fn audit_log_names_every_change_and_attempt() {
     signal(member.pid(), Signal::TERM);
     wait("the member to stop", || member.has_exited());
 
-    let (audit, log) = (audit(), member.log_text());
+    let audit = audit();
+    let log = member.log_text();
     for expected in [
         json!({"operation": "user_add", "target_user": "root", "user": null, "result": "success"}),
         json!({"operation": "authenticate", "target_user": "root", "result": "denied"}),
@@ -176,7 +178,8 @@ fn post(member: &Member, path: &str, token: &str, body: &Value) -> Value {
 }
 
 fn send(member: &Member, path: &str, headers: &str, body: &Value) -> TcpStream {
-    let (address, body) = (member.client.trim_start_matches("http://"), body.to_string());
+    let address = member.client.trim_start_matches("http://");
+    let body = body.to_string();
     let mut connection = TcpStream::connect(address).unwrap();
     let request = format!("POST /v3/{path} HTTP/1.0\r\nHost: {address}\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len());
     connection.write_all(request.as_bytes()).unwrap();

@@ -120,7 +120,8 @@ fn populated_cluster() -> (Cluster, String) {
 #[test]
 fn data_dirs_restore_to_independent_cluster() {
     let (mut old, lease) = populated_cluster();
-    let (expected, old_hashes) = (keyspace(&old.members[0]), hashes(&old, 0));
+    let expected = keyspace(&old.members[0]);
+    let old_hashes = hashes(&old, 0);
     // Let one member fall behind.
     old.members[1].kill();
     client(&old.members[0], "put after x");
@@ -275,7 +276,8 @@ fn invalid_restore_inputs_are_reported() {
 #[test]
 fn snapshot_restores_to_new_cluster() {
     let (old, lease) = populated_cluster();
-    let (expected, old_hashes) = (keyspace(&old.members[1]), hashes(&old, 0));
+    let expected = keyspace(&old.members[1]);
+    let old_hashes = hashes(&old, 0);
     let root = tempfile::tempdir().expect("create temp dir");
     let file = root.path().join("backup.db");
     let args = ["snapshot", "save", file.to_str().expect("UTF-8 path"), "--endpoints", &old.members[1].client];

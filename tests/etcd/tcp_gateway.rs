@@ -23,7 +23,8 @@ impl Drop for Gateway {
 
 #[test]
 fn gateway_skips_a_dead_endpoint_and_reaches_a_restarted_cluster() {
-    let (mut cluster, ports) = (Cluster::start(&[Kind::Quorate]), free_ports(2));
+    let mut cluster = Cluster::start(&[Kind::Quorate]);
+    let ports = free_ports(2);
     let _gateway = Gateway::start(ports[0], &[&cluster.members[0].client, &format!("127.0.0.1:{}", ports[1])]);
     let responds =
         || http_get(&format!("http://127.0.0.1:{}", ports[0]), "/version").is_some_and(|text| text.contains("etcdserver"));

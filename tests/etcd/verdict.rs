@@ -26,7 +26,9 @@ fn wait_for_verdict(member: &Member, options: &[&str], tolerates: Option<u64>, k
 fn follower_reports_a_frozen_member_and_quorum_loss_despite_authentication() {
     let mut cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--bcrypt-cost=4"], &[]);
     let leader = cluster.leader();
-    let (asked, frozen, user) = ((leader + 1) % 3, (leader + 2) % 3, ["--user=root:secret", "--timeout=1.5s"]);
+    let asked = (leader + 1) % 3;
+    let frozen = (leader + 2) % 3;
+    let user = ["--user=root:secret", "--timeout=1.5s"];
     for command in [&["user", "add", "root:secret"][..], &["auth", "enable"]] {
         let output = quorate(&cluster.members[asked], command);
         assert!(output.status.success(), "{}", stderr_text(&output));

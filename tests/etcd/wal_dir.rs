@@ -91,7 +91,8 @@ fn member_requires_its_wal_dir() {
 
     let first = &mut cluster.members[0];
     first.kill();
-    let (data, log) = (first.data_dir(), wal_disk.path().join("m1"));
+    let data = first.data_dir();
+    let log = wal_disk.path().join("m1");
     let before = (state(&data), state(&log));
     first.set_flag("--wal-dir", None);
     assert!(
@@ -120,7 +121,8 @@ fn wal_and_data_dir_must_be_from_same_start() {
     client(&cluster.members[0], "put key old");
     cluster.kill_all();
     let member = &mut cluster.members[0];
-    let (data, log) = (member.data_dir(), wal_disk.path().join("m1"));
+    let data = member.data_dir();
+    let log = wal_disk.path().join("m1");
     let [old_data, old_log, new_data, new_log] = ["old", "old-log", "new", "new-log"].map(|name| wal_disk.path().join(name));
     copy(&data, &old_data);
     copy(&log, &old_log);
@@ -213,7 +215,8 @@ fn restore_supports_separate_wal_dirs() {
     client(&old.members[0], "compact 2 --physical");
     old.kill_all();
     // Back up both directories, then write more.
-    let (data, log) = (wal_disk.path().join("copy"), wal_disk.path().join("copy-of-log"));
+    let data = wal_disk.path().join("copy");
+    let log = wal_disk.path().join("copy-of-log");
     copy(&old.members[0].data_dir(), &data);
     copy(&wal_disk.path().join("m1"), &log);
     let before = (contents(&data), contents(&log));

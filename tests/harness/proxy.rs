@@ -154,7 +154,8 @@ async fn forward(downstream: TcpStream, dialer: usize, member: usize, port: u16,
     let Ok(upstream) = TcpStream::connect(("127.0.0.1", port)).await else { return };
     let _ = downstream.set_nodelay(true);
     let _ = upstream.set_nodelay(true);
-    let ((downstream_read, downstream_write), (upstream_read, upstream_write)) = (downstream.into_split(), upstream.into_split());
+    let (downstream_read, downstream_write) = downstream.into_split();
+    let (upstream_read, upstream_write) = upstream.into_split();
     let to_member = pump(downstream_read, upstream_write, (dialer, member), flows.clone());
     let to_dialer = pump(upstream_read, downstream_write, (member, dialer), flows.clone());
     let mut changes = flows.clone();

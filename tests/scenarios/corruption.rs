@@ -44,7 +44,8 @@ fn many_trials() {
 
 fn run_all(server: &str) -> Vec<TrialResult> {
     let first = count("QUORATE_TRIAL_SEED", 1);
-    let (next, end) = (AtomicU32::new(first), first + count("QUORATE_TRIALS", 200));
+    let next = AtomicU32::new(first);
+    let end = first + count("QUORATE_TRIALS", 200);
     let files = if std::env::var("QUORATE_TRIAL_FILES").is_ok_and(|files| files == "data") { Files::Data } else { Files::All };
     let results = Mutex::new(Vec::new());
     std::thread::scope(|scope| {

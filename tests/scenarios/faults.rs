@@ -56,7 +56,8 @@ fn coordinate(product: &str) {
     let directory = tempfile::Builder::new().prefix("quorate-faults-").tempdir().expect("create temp dir").keep();
     println!("{product}: logs in {}", directory.display());
     let mut clusters = Side::ALL.map(|side| spawn_cluster(side, &directory));
-    let (start, mut rounds) = (Instant::now(), Vec::new());
+    let start = Instant::now();
+    let mut rounds = Vec::new();
     for index in schedule::from_environment(&FAULTS, 3_600) {
         let first = rounds.len();
         while rounds.len() == first || verdict::needs_repetition(&rounds, first) {

@@ -106,7 +106,8 @@ impl Pki {
 /// Writes the certificates of a cluster with separate CAs to `dir`. `peer-ca.crt` signs `peer.crt`. `ca.crt` signs `server.crt` and
 /// a certificate for each of `clients`. A certificate's file name is its common name.
 pub fn write_with_separate_cas(dir: &Path, clients: &[&str]) {
-    let (client_ca, peer_ca) = (Pki::new("clients", ECDSA), Pki::new("peers", ECDSA));
+    let client_ca = Pki::new("clients", ECDSA);
+    let peer_ca = Pki::new("peers", ECDSA);
     let copy = |ca: &Pki, from: &str, to: &str| {
         fs::copy(ca.path(from), dir.join(to)).expect("copy PEM file");
     };

@@ -27,7 +27,8 @@ impl Writer {
     pub fn start(program: PathBuf, endpoints: String) -> Writer {
         let endpoints = Arc::new(Mutex::new(endpoints));
         let stop = Arc::new(AtomicBool::new(false));
-        let (shared_endpoints, stopped) = (endpoints.clone(), stop.clone());
+        let shared_endpoints = endpoints.clone();
+        let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
             let mut results = WriteResults { acknowledged: BTreeMap::new(), latency_max: Duration::ZERO };
             for number in 1.. {
@@ -80,7 +81,8 @@ impl BackgroundEtcdctl {
     pub fn start(program: &Path, endpoints: &str, arguments: &[&str]) -> BackgroundEtcdctl {
         let mut child = command(program, endpoints, arguments).spawn().expect("spawn etcdctl");
         let output: Arc<Mutex<Vec<String>>> = Arc::default();
-        let (lines, sink) = (BufReader::new(child.stdout.take().expect("stdout is piped")).lines(), output.clone());
+        let lines = BufReader::new(child.stdout.take().expect("stdout is piped")).lines();
+        let sink = output.clone();
         std::thread::spawn(move || lines.map_while(Result::ok).for_each(|line| sink.lock().unwrap().push(line)));
         BackgroundEtcdctl { child, output }
     }

@@ -109,7 +109,8 @@ impl Addresses {
     /// The default ports on a host of [`network::run`].
     pub fn of_host(name: &str) -> Addresses {
         let url = |host: &str, port: u16| format!("http://{host}:{port}");
-        let (listen_client, listen_peer) = (url("0.0.0.0", 2379), url("0.0.0.0", 2380));
+        let listen_client = url("0.0.0.0", 2379);
+        let listen_peer = url("0.0.0.0", 2380);
         Addresses { listen_client, listen_peer, client: url(name, 2379), peer: url(name, 2380) }
     }
 

@@ -86,7 +86,8 @@ pub fn page(name: &str) -> String {
 /// Returns `(preceding paragraph, block)` for each indented code block.
 fn code(page: &str) -> Vec<(String, String)> {
     let mut blocks: Vec<(String, String)> = Vec::new();
-    let (mut paragraph, mut block) = (String::new(), String::new());
+    let mut paragraph = String::new();
+    let mut block = String::new();
     for line in page.lines().chain(["# the end"]) {
         if let Some(code) = line.strip_prefix("    ") {
             block += code;

@@ -35,7 +35,8 @@ impl RequestRng {
     }
 
     pub fn put(&mut self) -> PutRequest {
-        let (ignore_value, ignore_lease) = (self.below(5) == 0, self.below(5) == 0);
+        let ignore_value = self.below(5) == 0;
+        let ignore_lease = self.below(5) == 0;
         let value = if ignore_value { Vec::new() } else { vec![b'v'; self.below(40) as usize] };
         let lease = if ignore_lease { 0 } else { self.below(6).saturating_sub(2) as i64 };
         PutRequest { key: self.key(), value: value.into(), lease, prev_kv: self.below(3) == 0, ignore_value, ignore_lease }
@@ -84,7 +85,8 @@ impl RequestRng {
 
     pub fn txn(&mut self, depth: u64, revision: i64) -> TxnRequest {
         let mut branch = || ops((0..self.below(4)).map(|_| self.op(depth, revision)).collect());
-        let (success, failure) = (branch(), branch());
+        let success = branch();
+        let failure = branch();
         TxnRequest { compare: (0..self.below(3)).map(|_| self.compare()).collect(), success, failure }
     }
 }

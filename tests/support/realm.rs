@@ -23,8 +23,10 @@ impl Realm {
         let programs = peer("kerberos")?;
         let system = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
         let libraries = format!("{0}/usr/{system}:{0}/{system}", programs.display());
-        let (port, dir) = (free_ports(1)[0], tempfile::tempdir().expect("create temp dir"));
-        let (dir_path, plugins) = (dir.path().display(), programs.join("usr").join(system).join("krb5/plugins"));
+        let port = free_ports(1)[0];
+        let dir = tempfile::tempdir().expect("create temp dir");
+        let dir_path = dir.path().display();
+        let plugins = programs.join("usr").join(system).join("krb5/plugins");
         let krb5_conf = format!(
             "[libdefaults]\ndefault_realm = HOME.TEST\nudp_preference_limit = 1\ndns_lookup_kdc = false\ndns_lookup_realm = false\n\
              dns_canonicalize_hostname = false\n[realms]\nHOME.TEST = {{\nkdc = 127.0.0.1:{port}\n}}\n"

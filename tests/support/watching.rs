@@ -49,7 +49,8 @@ impl WatchStream {
 }
 
 fn create((key, range_end, start_revision): (&str, &str, i64)) -> WatchRequest {
-    let (key, range_end) = (key.to_owned().into(), range_end.to_owned().into());
+    let key = key.to_owned().into();
+    let range_end = range_end.to_owned().into();
     let request = WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() };
     WatchRequest { request_union: Some(RequestUnion::CreateRequest(request)) }
 }

@@ -78,7 +78,8 @@ impl Ensemble {
         if kinds.len() > 1 {
             lines.extend((0..kinds.len()).map(|i| {
                 let role = if i < voters { "participant" } else { "observer" };
-                let (name, client) = (format!("z{}", i + 1), if network::is_isolated() { ";2181" } else { "" });
+                let name = format!("z{}", i + 1);
+                let client = if network::is_isolated() { ";2181" } else { "" };
                 format!("server.{}={}:{}:{}:{role}{client}", i + 1, network::host(&name), ports[4 * i + 1], ports[4 * i + 2])
             }));
         }
@@ -222,7 +223,8 @@ pub fn assert_equal_trees_except(ensemble: &Ensemble, excluded: Option<usize>) {
 
 /// Asserts that a program succeeded and returns its stdout.
 pub fn succeeded(program: &str, output: &Output) -> String {
-    let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{program} failed ({}):\n{stdout}\n{stderr}", output.status);
     stdout.into_owned()
 }

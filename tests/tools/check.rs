@@ -28,7 +28,8 @@ fn write_file(dir: &Path, name: &str, text: &str) -> String {
 fn check_describes_each_config_format() {
     let root = tempfile::tempdir().expect("create temp dir");
     let data = root.path().join("data");
-    let (data_path, write) = (data.display(), |name: &str, text: &str| write_file(root.path(), name, text));
+    let data_path = data.display();
+    let write = |name: &str, text: &str| write_file(root.path(), name, text);
     let yaml = write("etcd.yml", &format!("name: m1\r\ndata-dir: {data_path}\r\n"));
     let variables = write("etcd", &format!("# Debian's\nETCD_NAME=\"m2\"\nETCD_DATA_DIR=\"{data_path}\"\n"));
     let zoo = write("zoo.cfg", &format!("tickTime=2000\ndataDir={data_path}\nclientPort=2181\n"));
@@ -94,8 +95,8 @@ fn check_warns_of_conflicts_without_side_effects() {
         "2026-12-22T05:58:32.567Z m2 (ac90 at http://127.0.0.1:2380) voted for m1 (ba48 at http://a:1)\n2026-1",
     );
     let data = format!("--data-dir={}", dir.display());
-    let (listen, advertise) =
-        (format!("--listen-client-urls=http://{address}"), format!("--advertise-client-urls=http://{address}"));
+    let listen = format!("--listen-client-urls=http://{address}");
+    let advertise = format!("--advertise-client-urls=http://{address}");
     let etcd = stdout(&check(&["--", "--name=m1", &data, &listen, &advertise], &[]));
     assert!(etcd.contains(&format!("warning: {address} is in use by processes")), "{etcd}");
     assert!(etcd.contains("belongs to member m2, but --name is m1; check --data-dir"), "{etcd}");

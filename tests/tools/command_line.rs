@@ -174,7 +174,8 @@ fn sigterm_stops_server_loading_snapshot() {
     let header = [&b"ZKSN"[..], &2_i32.to_be_bytes(), &(-1_i64).to_be_bytes(), &i32::MAX.to_be_bytes()].concat();
     snapshot.write_all(&header).expect("write header");
     snapshot.set_len(24 << 30).expect("extend snapshot");
-    let (config, port) = (dir.path().join("zoo.cfg"), free_ports(1)[0]);
+    let config = dir.path().join("zoo.cfg");
+    let port = free_ports(1)[0];
     let text = format!("dataDir={}\nclientPort={port}\nadmin.enableServer=false\n", dir.path().display());
     std::fs::write(&config, text).expect("write zoo.cfg");
     let mut command = Command::new(quorate_binary());

@@ -126,8 +126,8 @@ fn killed_leader_is_replaced_and_restarted() {
     let put = client(&["put", "greeting", "hello"], root.path());
     assert_eq!(put.stdout, b"OK\n", "{}", stderr_text(&put));
 
-    let (killed, pid) =
-        (dev.ready["leader"].as_str().expect("`leader` is set").to_owned(), dev.leader()["pid"].as_u64().expect("`pid` is set"));
+    let killed = dev.ready["leader"].as_str().expect("`leader` is set").to_owned();
+    let pid = dev.leader()["pid"].as_u64().expect("`pid` is set");
     kill(pid);
     dev.wait_for_role("down", |member| member == killed);
     dev.wait_for_role("leader", |member| member != killed);
@@ -152,7 +152,8 @@ fn client_discovers_tls_cluster_and_certificates() {
     assert_eq!(put.stdout, b"OK\n", "{}", stderr_text(&put));
     // The reported TLS files are both sufficient and required.
     let file = |name: &str| dev.ready["tls"][name].as_str().expect("TLS file is reported").to_owned();
-    let (endpoints, cacert) = (dev.endpoints(), file("cacert"));
+    let endpoints = dev.endpoints();
+    let cacert = file("cacert");
     let get = ["get", "greeting", "--print-value-only", "--endpoints", &endpoints, "--cacert", &cacert];
     let got = client(&[&get[..], &["--cert", &file("cert"), "--key", &file("key")]].concat(), root.path());
     assert_eq!(got.stdout, b"hello\n", "{}", stderr_text(&got));
@@ -174,8 +175,8 @@ fn ensemble_keeps_serving_after_leader_crash() {
     let got = zk(&["get", "/greeting", "--servers", &observer]);
     assert_eq!(got.stdout, b"hello\n", "{}", stderr_text(&got));
 
-    let (killed, pid) =
-        (dev.ready["leader"].as_str().expect("`leader` is set").to_owned(), dev.leader()["pid"].as_u64().expect("`pid` is set"));
+    let killed = dev.ready["leader"].as_str().expect("`leader` is set").to_owned();
+    let pid = dev.leader()["pid"].as_u64().expect("`pid` is set");
     kill(pid);
     dev.wait_for_role("down", |member| member == killed);
     dev.wait_for_role("leader", |member| member != killed);
@@ -199,7 +200,8 @@ fn members_exit_when_parent_is_killed() {
 #[test]
 fn sigterm_stops_cluster_and_keeps_data() {
     let root = tempfile::tempdir().expect("create temp dir");
-    let (dir, port) = (root.path().join("dev"), base_port());
+    let dir = root.path().join("dev");
+    let port = base_port();
     let mut dev = Dev::start(&dir, port, &[]);
     let endpoints = dev.endpoints();
     let put = client(&["put", "k", "v", "--endpoints", &endpoints], root.path());
@@ -299,7 +301,8 @@ fn client_reports_dev_cluster_and_backup_prefers_default_port() {
     use crate::support::network;
     // The default port is free in a private network namespace.
     network::run(&[], || {
-        let (runtime_dir, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let runtime_dir = tempfile::tempdir().unwrap();
+        let elsewhere = tempfile::tempdir().unwrap();
         let _dev = Dev::start(&runtime_dir.path().join("dev"), 12379, &["--members", "1"]);
         let _real = Dev::start(&elsewhere.path().join("dev"), 2379, &["--members", "1"]);
         let put = client(&["put", "owner", "the-dev-cluster"], runtime_dir.path());

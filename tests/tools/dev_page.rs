@@ -120,8 +120,8 @@ fn added_member_omits_earlier_changes_and_stays_removed() {
         let status = http_get(&url, "/quorate/status").expect("fetch status");
         let status: Value =
             serde_json::from_str(status.split_once("\r\n\r\n").expect("response has a body").1).expect("valid JSON");
-        let (id, decisions) =
-            (status["id"].as_str().expect("`id` is set"), status["decisions"].as_array().expect("`decisions` is an array"));
+        let id = status["id"].as_str().expect("`id` is set");
+        let decisions = status["decisions"].as_array().expect("`decisions` is an array");
         let is_membership_change = |decision: &&Value| decision["event"]["kind"] == "membership_changed";
         assert!(decisions.iter().filter(is_membership_change).all(|decision| decision.to_string().contains(id)), "{status}");
     }
@@ -280,7 +280,8 @@ fn unauthorized_clients_are_read_only() {
     let dir = tempfile::tempdir().expect("create temp dir");
     let dev = Dev::start(&dir.path().join("dev"), base_port(), &["--members", "1"]);
     let page = Page::of(&dev);
-    let (kill, key) = (r#"{"kill":"m1"}"#, format!("x-quorate-key: {}\r\n", page.key));
+    let kill = r#"{"kill":"m1"}"#;
+    let key = format!("x-quorate-key: {}\r\n", page.key);
     for (headers, status, expected) in [
         (String::new(), 403, "missing or invalid access key"),
         ("x-quorate-key: 0\r\n".to_owned(), 403, "missing or invalid access key"),

@@ -232,7 +232,8 @@ fn interrupted_check_deletes_its_keys() {
 #[test]
 fn credentials_are_never_sent_in_plaintext_if_tls_was_requested() {
     let ports = free_ports(3);
-    let (plain, secure) = (format!("http://127.0.0.1:{}", ports[0]), format!("127.0.0.1:{}", ports[1]));
+    let plain = format!("http://127.0.0.1:{}", ports[0]);
+    let secure = format!("127.0.0.1:{}", ports[1]);
     let addresses = Addresses::plain(format!("{plain},https://{secure}"), format!("http://127.0.0.1:{}", ports[2]));
     let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &["--auto-tls"], &[]);
     cluster.members[0].client.clone_from(&plain);

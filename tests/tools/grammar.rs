@@ -111,7 +111,8 @@ fn status_waits_as_long_as_the_given_timeout() {
 #[test]
 fn endpoint_commands_query_the_default_endpoints() {
     let mut cluster = Cluster::start(&[Kind::Quorate]);
-    let (dir, endpoint) = (tempfile::tempdir().unwrap(), cluster.members[0].client.clone());
+    let dir = tempfile::tempdir().unwrap();
+    let endpoint = cluster.members[0].client.clone();
     let file = dir.path().join("quorate-dev.json");
     fs::write(&file, serde_json::json!({"pid": std::process::id(), "endpoints": [endpoint]}).to_string()).unwrap();
     fs::set_permissions(&file, fs::Permissions::from_mode(0o600)).unwrap();

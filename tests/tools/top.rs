@@ -18,7 +18,8 @@ fn etcd_names_keys_and_clients_only_to_root() {
         stdout(run(&format!("put /registry/{key} {}", "v".repeat(100_000))));
     }
     let report = json(run("top -w json"));
-    let (largest, load) = (&report["space"]["prefixes"][0], &report["members"][0]["load"]);
+    let largest = &report["space"]["prefixes"][0];
+    let load = &report["members"][0]["load"];
     assert!(largest["prefix"] == "/registry/events/" && largest["keys"] == 2 && largest["history_bytes"] == 400_284, "{report}");
     assert!(load["prefixes"][0]["prefix"] == "/registry/events/" && load["prefixes"][0]["requests"] == 6, "{report}");
     assert_eq!(load["hosts"][0]["client"], "127.0.0.1");

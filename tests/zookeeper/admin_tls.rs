@@ -75,7 +75,8 @@ struct AdminServer {
 
 impl AdminServer {
     fn start(kind: Kind, settings: &str) -> AdminServer {
-        let (servers, clients) = (Pki::new("servers", ECDSA), Pki::new("clients", ECDSA));
+        let servers = Pki::new("servers", ECDSA);
+        let clients = Pki::new("clients", ECDSA);
         servers.issue("server", "server", MEMBER, "90");
         let stores = [
             ("ssl.quorum.keyStore", vec![servers.path("server.key"), servers.path("server.crt")]),

@@ -178,7 +178,8 @@ fn moving_one_server_at_a_time_keeps_the_sessions() {
     let holder = Holder::acquire(&ensemble.servers[0]);
     for index in 0..3 {
         let server = &mut ensemble.servers[index];
-        let (data, moved) = (server.dir.join("version-2"), server.dir.with_extension("moved"));
+        let data = server.dir.join("version-2");
+        let moved = server.dir.with_extension("moved");
         server.terminate();
         fs::rename(&data, &moved).expect("move the data");
         copy(&moved, &data);

@@ -43,7 +43,9 @@ pub fn check_events(kind: Kind) {
     wait("the deletion on both servers", || ensemble.servers.iter().all(|server| server.log().contains(EPHEMERAL_DELETION)));
     ensemble.servers.iter_mut().for_each(|server| server.terminate());
     let deletion = format!("{EPHEMERAL_DELETION} znode=/a/e0000000000 result=success");
-    let (start, stop, log) = ("serverStart result=success", "serverStop result=invoked", ensemble.servers[0].log());
+    let start = "serverStart result=success";
+    let stop = "serverStop result=invoked";
+    let log = ensemble.servers[0].log();
     let expected = [
         start,
         "create znode=/a znode_type=persistent result=success",

@@ -174,7 +174,8 @@ fn log_timestamps_follow_tz() {
         let clock = line.split(' ').nth(1).unwrap_or_else(|| panic!("{line}"));
         clock[..2].parse::<u32>().unwrap_or_else(|_| panic!("{line}"))
     };
-    let (local_hour, utc_hour) = (hour("Test/Place"), hour("UTC"));
+    let local_hour = hour("Test/Place");
+    let utc_hour = hour("UTC");
     assert!([19, 20].contains(&((local_hour + 24 - utc_hour) % 24)), "local hour {local_hour}, UTC hour {utc_hour}");
 }
 

@@ -38,7 +38,8 @@ fn pipelined_writes_keep_their_order_through_a_stall() {
     let pairs: Vec<_> = (1..=80).map(pair).collect();
     let mut versions = 1..;
     for server in &ensemble.servers[1..] {
-        let (mut client, mut unsent) = (Client::new(server), BytesMut::new());
+        let mut client = Client::new(server);
+        let mut unsent = BytesMut::new();
         pairs.iter().flatten().for_each(|request| request.encode(&mut unsent));
         let others = || ensemble.servers.iter().filter(|other| other.pid() != server.pid());
         others().for_each(Server::pause);

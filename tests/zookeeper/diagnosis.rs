@@ -13,7 +13,8 @@ fn follower_reports_on_the_whole_ensemble() {
     let settings = &["admin.enableServer=false", "group.1=1:2:3", "weight.1=1", "weight.2=1", "weight.3=1"];
     let mut ensemble = Ensemble::start_with(&[Kind::Quorate; 4], &Setup { observers: 1, settings, ..Setup::default() });
     let leader = ensemble.leader();
-    let (follower, victim) = (ensemble.servers[(leader + 1) % 3].address(), (leader + 2) % 3);
+    let follower = ensemble.servers[(leader + 1) % 3].address();
+    let victim = (leader + 2) % 3;
     wait_for_verdict(&follower, |_, verdict| verdict["tolerates"] == 1 && verdict["unknown"][0].is_null());
 
     wait("quorate status to recognize ZooKeeper", || {

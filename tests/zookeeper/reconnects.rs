@@ -48,7 +48,8 @@ fn read_after_a_reconnect_follows_the_pending_write() {
     followers().for_each(Server::pause);
     old.send(&[RequestWithHeader::write(2, set("/node"))]);
     wait("the write to be pending", || leader.metric("zk_outstanding_requests").as_deref() == Some("1"));
-    let (mut new, read) = (old.resume(leader), get(3, "/node"));
+    let mut new = old.resume(leader);
+    let read = get(3, "/node");
     new.send(std::slice::from_ref(&read));
     followers().for_each(|server| signal(server.pid(), Signal::CONT));
     assert_eq!(new.read_reply(&read).map(version), Some(1));

@@ -47,7 +47,8 @@ impl Client {
     }
 
     fn round_trip(&mut self, encode: impl FnOnce(&mut BytesMut)) -> Option<Vec<u8>> {
-        let (mut buffer, mut length) = (BytesMut::new(), [0; 4]);
+        let mut buffer = BytesMut::new();
+        let mut length = [0; 4];
         encode(&mut buffer);
         self.0.write_all(&buffer).and_then(|()| self.0.read_exact(&mut length)).ok()?;
         let mut reply = vec![0; u32::from_be_bytes(length) as usize];
@@ -202,7 +203,8 @@ fn concurrent_writers_see_increasing_zxids_and_keep_later_writes() {
     let snapshot = ensemble.servers[0].snapshot();
     let stop = AtomicBool::new(false);
     let write = |port: u16| {
-        let (mut client, mut written) = (None, Vec::new());
+        let mut client = None;
+        let mut written = Vec::new();
         for number in (0..).take_while(|_| !stop.load(Ordering::Relaxed)) {
             let path = format!("/kept/{port}-{number}");
             match client.as_mut().and_then(|client: &mut Client| client.create(&path, PERSISTENT)) {
@@ -276,7 +278,8 @@ fn restore_works_after_data_files_are_moved() {
     let snapshot = ensemble.servers[0].snapshot();
     create(&ensemble.servers[0], "/replaced", PERSISTENT);
     for server in &ensemble.servers {
-        let (dir, moved) = (server.dir.join("version-2"), server.dir.join("moved"));
+        let dir = server.dir.join("version-2");
+        let moved = server.dir.join("moved");
         fs::rename(&dir, moved).and_then(|()| fs::create_dir(&dir)).expect("move data files");
         server.restore(&snapshot);
     }

@@ -102,7 +102,8 @@ fn server_starts_restarts_and_stops_by_pid_file() {
 
 #[test]
 fn stale_pid_file_neither_blocks_start_nor_stops_another_process() {
-    let (home, other) = (Installation::new(""), Installation::new(""));
+    let home = Installation::new("");
+    let other = Installation::new("");
     other.start("start");
     let mut unrelated = Command::new("cat").stdin(Stdio::piped()).spawn().expect("spawn cat");
     for stale in [unrelated.id().to_string(), other.read(PID_FILE), i32::MAX.to_string(), String::new()] {
@@ -147,7 +148,8 @@ fn stop_ends_java_server() {
     if !peers() {
         return;
     }
-    let (home, ensemble) = (Installation::new(""), Ensemble::start(&[Kind::Java393]));
+    let home = Installation::new("");
+    let ensemble = Ensemble::start(&[Kind::Java393]);
     let java = &ensemble.servers[0];
     fs::write(java.dir.join("zookeeper_server.pid"), java.pid().to_string()).expect("write pid file");
     home.expect(&format!("zkServer.sh stop {}", java.config.display()), 0, "STOPPED");
@@ -171,7 +173,8 @@ fn environment_files_are_executed() {
 #[test]
 fn status_reaches_tls_only_server() {
     let home = Installation::new("");
-    let ((pki, settings), (other_pki, _)) = (secure_client_port(home.port), secure_client_port(home.port));
+    let (pki, settings) = secure_client_port(home.port);
+    let (other_pki, _) = secure_client_port(home.port);
     home.configure(&settings);
     home.start("start");
     for (trusted, code, expected) in [(&pki, 0, "Client SSL: true.\nMode: standalone"), (&other_pki, 1, "CLIENT_JVMFLAGS")] {

@@ -13,7 +13,8 @@ fn client_supports_tls_and_copies_between_tls_and_plaintext() {
     let (pki, settings) = secure_client_port(port);
     let _new = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &[&settings], ..Setup::default() });
     let old = Ensemble::start(&[Kind::Quorate]);
-    let (plain, secure) = (old.hosts(), format!("127.0.0.1:{port}"));
+    let plain = old.hosts();
+    let secure = format!("127.0.0.1:{port}");
     let zk = |args: String, succeeds: bool, expected: &str| {
         let mut command = Command::new(quorate_binary());
         let output = command.arg("zk").args(args.split(' ')).current_dir(pki.path("")).output().expect("run quorate");

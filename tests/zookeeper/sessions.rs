@@ -57,7 +57,9 @@ fn pings_keep_short_session_alive() {
     assert!(log.any(|line| line.contains("ready to serve client requests")));
 
     let mut clients = [Client::connect(port), Client::connect(port)];
-    let (start, mut last, mut longest_gap) = (Instant::now(), Instant::now(), Duration::ZERO);
+    let start = Instant::now();
+    let mut last = Instant::now();
+    let mut longest_gap = Duration::ZERO;
     // Sessions expire on ticks, so run for three of them.
     let mut alive = true;
     while alive && start.elapsed() < Duration::from_secs(6) {

@@ -72,7 +72,8 @@ fn snapshot_restores_to_a_mixed_ensemble() {
 }
 
 fn save_and_restore(third_server: Kind) {
-    let (mut source, dir) = (ZooKeeper::with_restore_enabled(&[Kind::Quorate; 3]), TempDir::new().unwrap());
+    let mut source = ZooKeeper::with_restore_enabled(&[Kind::Quorate; 3]);
+    let dir = TempDir::new().unwrap();
     let file = dir.path().join("snapshot");
     let command = |verb: &str| format!("snapshot {verb} {} --json", file.display());
     // More than one piece.
@@ -149,7 +150,8 @@ fn disabled_admin_server_leaves_its_functions_to_the_superuser_unless_they_are_e
 
 #[test]
 fn snapshot_commands_reveal_and_replace_only_what_the_acls_allow() {
-    let (server, dir) = (ZooKeeper::with_restore_enabled(&[Kind::Quorate]), TempDir::new().unwrap());
+    let server = ZooKeeper::with_restore_enabled(&[Kind::Quorate]);
+    let dir = TempDir::new().unwrap();
     let run =
         |verb: &str, user: &str| server.run(&format!("snapshot {verb} {}/snapshot --digest {user}:pw", dir.path().display()));
     let is_allowed = |verb: &str, user: &str| {
@@ -167,7 +169,8 @@ fn snapshot_commands_reveal_and_replace_only_what_the_acls_allow() {
 
 #[test]
 fn snapshot_waits_while_the_server_sends_others() {
-    let (server, dir) = (ZooKeeper(Ensemble::start(&[Kind::Quorate])), TempDir::new().unwrap());
+    let server = ZooKeeper(Ensemble::start(&[Kind::Quorate]));
+    let dir = TempDir::new().unwrap();
     let tokens = [(); 4].map(|()| String::from_utf8(server.run(&format!("get {SAVE}")).stdout).unwrap());
     let command = format!("zk --servers {} snapshot save {}/snapshot --json", server.0.hosts(), dir.path().display());
     let save = std::thread::spawn(move || quorate(&command));

@@ -68,7 +68,8 @@ fn sync_stays_ordered_with_follower_writes() {
     assert_ne!(ensemble.leader(), 0, "with equal zxids, a higher id must lead");
     let sync = |xid| RequestWithHeader::read(xid, QueryOp::Sync { path: Some("/".to_owned()) }, false);
     for (index, server) in ensemble.servers.iter().enumerate() {
-        let (mut client, path) = (Client::new(server), format!("/of{index}"));
+        let mut client = Client::new(server);
+        let path = format!("/of{index}");
         client.write(create(&path, 10, PERSISTENT));
         let requests: Vec<_> =
             (1..=200).map(|xid| if xid % 2 == 0 { sync(xid) } else { RequestWithHeader::write(xid, set(&path)) }).collect();
@@ -96,7 +97,8 @@ fn watch_event_precedes_read_of_change() {
     let ensemble = start(1, &[]);
     let [mut writer, mut watcher] = [(); 2].map(|()| Client::new(&ensemble.servers[0]));
     writer.write(create("/a", 10, PERSISTENT));
-    let (write, read) = (RequestWithHeader::write(1, set("/a")), get(2, "/a"));
+    let write = RequestWithHeader::write(1, set("/a"));
+    let read = get(2, "/a");
     for round in 0..100 {
         assert_eq!(
             watcher.request(RequestWithHeader::read(1, QueryOp::GetData { path: "/a".to_owned() }, true)).map(version),
@@ -132,11 +134,14 @@ fn reads_keep_session_alive_until_idle() {
         let clients = [leader, (leader + 1) % 3].map(|index| {
             let port = ensemble.servers[index].client;
             scope.spawn(move || {
-                let (path, mut last) = (format!("/of{index}"), Instant::now());
+                let path = format!("/of{index}");
+                let mut last = Instant::now();
                 let mut client = Client::connect(port, None, TIMEOUT);
                 let created =
                     client.request(RequestWithHeader::write(1, create(&path, 10, CreateMode::Ephemeral { sequential: false })));
-                let (mut is_alive, mut longest_gap, started) = (matches!(created, Some(Ok(_))), Duration::ZERO, Instant::now());
+                let mut is_alive = matches!(created, Some(Ok(_)));
+                let mut longest_gap = Duration::ZERO;
+                let started = Instant::now();
                 while is_alive && started.elapsed() < 3 * TIMEOUT {
                     std::thread::sleep(Duration::from_millis(20));
                     is_alive = matches!(client.request(get(2, &path)), Some(Ok(_)));
@@ -166,9 +171,11 @@ fn active_sessions_survive_server_pause() {
     const TIMEOUT: Duration = Duration::from_secs(4);
     let ensemble = start(1, &[]);
     let server = &ensemble.servers[0];
-    let (connected, started) = (std::sync::Barrier::new(21), Instant::now());
+    let connected = std::sync::Barrier::new(21);
+    let started = Instant::now();
     std::thread::scope(|scope| {
-        let (port, connected) = (server.client, &connected);
+        let port = server.client;
+        let connected = &connected;
         let run_client = move || {
             let mut client = Client::connect(port, None, TIMEOUT);
             connected.wait();
@@ -235,7 +242,8 @@ fn client_threads_support_tls_and_x509_identity() {
     let identity = Some(CertificateAndKeyPaths { certificate: pki.path("client.crt"), key: pki.path("client.key") });
     let settings = tls::Settings { identity, ca_file: Some(pki.path("ca.crt")), ..tls::Settings::default() };
     let connector = Connector::new(settings, None).expect("load TLS files");
-    let (mut secure, mut plain) = (Client::connect(port, Some(&connector), CLIENT_TIMEOUT), Client::new(&ensemble.servers[0]));
+    let mut secure = Client::connect(port, Some(&connector), CLIENT_TIMEOUT);
+    let mut plain = Client::new(&ensemble.servers[0]);
 
     assert_order(&mut secure, "/a");
     assert_slow_reader_gets_all(&mut secure, || assert_eq!(plain.version("/large"), Some(0)));

@@ -118,7 +118,8 @@ impl Comparison {
 impl Round {
     /// Returns a ratio that is above 1 if Quorate is better.
     fn ratio(&self, index: usize, better: Better) -> f64 {
-        let (theirs, ours) = (self.theirs[index], self.ours[index]);
+        let theirs = self.theirs[index];
+        let ours = self.ours[index];
         if better == Better::Higher { ours / theirs } else { theirs / ours }
     }
 }
@@ -164,7 +165,8 @@ pub(crate) fn bench(arguments: &[String]) -> Result<()> {
 
     let binary = fs::read(&program).with_context(|| format!("cannot read {}", program.display()))?;
     let open = |page| SavedRuns::open(&root().join("target/bench-runs"), page, &binary);
-    let (mut all_saved, mut errors) = (Vec::new(), Vec::new());
+    let mut all_saved = Vec::new();
+    let mut errors = Vec::new();
     for (page, baseline) in pages.into_iter().zip(&baselines) {
         let saved = open(page.name)?;
         let (compared, floor) = compare(&program, page, baseline, &saved, &mut errors)?;

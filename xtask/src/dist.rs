@@ -125,7 +125,8 @@ fn build_release(includes_other: bool, profile: Option<&Path>) -> Result<()> {
         let cross = scope.spawn(|| other.as_ref().map(|release| binaries::binary(release, None)).transpose());
         (binaries::binary(&native, profile), cross.join().unwrap_or_else(|_| Err(anyhow!("thread panicked"))))
     });
-    let (native_binary, other_binary) = (native_binary?, other_binary?);
+    let native_binary = native_binary?;
+    let other_binary = other_binary?;
     let dist = dist_dir();
     let _ = fs::remove_dir_all(&dist);
     create_dir(&dist)?;

@@ -25,7 +25,8 @@ pub(crate) fn fixed_search() -> Result<()> {
 
 /// Runs the guided search of each protocol for `duration`.
 pub(crate) fn random_search(seed: u32, duration: Duration) -> Result<()> {
-    let (seed, seconds) = (seed.to_string(), duration.as_secs().max(1).to_string());
+    let seed = seed.to_string();
+    let seconds = duration.as_secs().max(1).to_string();
     for_each_protocol(|protocol| {
         explore(&[protocol, "nearby", "--seed", &seed])?;
         explore(&[protocol, "guided", "--seed", &seed, "--for", &seconds])

@@ -131,7 +131,9 @@ impl Stages {
 
     /// Prints each stage's result and failures, then the test totals.
     pub(crate) fn report(self) -> Result<()> {
-        let (mut passed, mut failed, mut stages) = (0, 0, Vec::new());
+        let mut passed = 0;
+        let mut failed = 0;
+        let mut stages = Vec::new();
         let skipped = self.print_skips();
         println!();
         for Stage { name, duration, result } in self.results {

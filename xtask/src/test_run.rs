@@ -77,7 +77,8 @@ fn stream(command: &mut Command) -> Result<TestResults> {
     let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
     let (line_tx, lines) = mpsc::channel();
     std::thread::spawn(move || output.split(b'\n').map_while(Result::ok).try_for_each(|line| line_tx.send(line)));
-    let (mut results, mut failures) = (TestResults::default(), String::new());
+    let mut results = TestResults::default();
+    let mut failures = String::new();
     let status = loop {
         match lines.recv_timeout(Duration::from_secs(1)) {
             Ok(line) => {

@@ -210,7 +210,8 @@ impl Monitor {
     fn on_contact(&mut self, leader: MonitoredLeader) {
         // The path may have changed. In particular, a member that receives but cannot send must not accumulate false alarms.
         if leader.last_contact.since(self.leader.last_contact) > leader.interval * STALE_INTERVALS {
-            (self.round_trips, self.measure_at) = (RoundTrips::default(), leader.last_contact);
+            self.round_trips = RoundTrips::default();
+            self.measure_at = leader.last_contact;
         }
         self.leader = leader;
         if let Some(suspected_at) = self.suspected_at.take() {

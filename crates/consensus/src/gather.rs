@@ -107,9 +107,12 @@ mod tests {
         let lengths = [0, 1, SHARED_MIN - 1, SHARED_MIN];
         // All combinations of three entries of these lengths, with and without a header.
         for choice in 0..512_usize {
-            let (mut gathered, mut copied, mut starts) = (GatherBuffer::default(), BytesMut::new(), vec![(0, 0)]);
+            let mut gathered = GatherBuffer::default();
+            let mut copied = BytesMut::new();
+            let mut starts = vec![(0, 0)];
             for number in 0..3 {
-                let (has_header, length) = (choice >> (3 * number) & 4 != 0, lengths[choice >> (3 * number) & 3]);
+                let has_header = choice >> (3 * number) & 4 != 0;
+                let length = lengths[choice >> (3 * number) & 3];
                 if has_header {
                     gathered.buffer().put_u8(100 + number);
                     copied.put_u8(100 + number);

@@ -65,7 +65,8 @@ mod tests {
     #[test]
     fn between_stays_inside_its_range() {
         let mut rng = Rng::new(7);
-        let (low, high) = (Duration::from_millis(150), Duration::from_millis(300));
+        let low = Duration::from_millis(150);
+        let high = Duration::from_millis(300);
         for _ in 0..1_000 {
             let sample = rng.between(low, high);
             assert!(low <= sample && sample < high);

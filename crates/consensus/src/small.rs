@@ -18,7 +18,9 @@ mod tests {
 
     #[test]
     fn small_map_matches_btree_map() {
-        let (mut rng, mut actual, mut model) = (Rng::new(1), SmallMap::new(), BTreeMap::new());
+        let mut rng = Rng::new(1);
+        let mut actual = SmallMap::new();
+        let mut model = BTreeMap::new();
         for value in 0..5_000 {
             let key = rng.below(12);
             match rng.below(8) {
@@ -47,7 +49,9 @@ mod tests {
 
     #[test]
     fn small_set_matches_btree_set() {
-        let (mut rng, mut actual, mut model) = (Rng::new(1), SmallSet::new(), BTreeSet::new());
+        let mut rng = Rng::new(1);
+        let mut actual = SmallSet::new();
+        let mut model = BTreeSet::new();
         for _ in 0..1_000 {
             let item = rng.below(12);
             if rng.one_in(1, 2) {

@@ -58,14 +58,18 @@ impl Words {
     pub(crate) fn split(root: &Command, arguments: &[OsString]) -> Words {
         let common = root.find_subcommand("defrag").into_iter().chain(root.find_subcommand("zk"));
         let common: Vec<&Arg> = common.flat_map(Command::get_arguments).collect();
-        let (mut command, mut rest, mut path, mut leading_options) = (root, arguments, Vec::new(), Vec::new());
+        let mut command = root;
+        let mut rest = arguments;
+        let mut path = Vec::new();
+        let mut leading_options = Vec::new();
         while command.has_subcommands()
             && let Some(word) = rest.first()
         {
             let word = word.to_string_lossy();
             if let Some(child) = command.find_subcommand(&*word) {
                 path.push(child.get_name().to_owned());
-                (command, rest) = (child, &rest[1..]);
+                command = child;
+                rest = &rest[1..];
             } else if let Some(option) = common.iter().find_map(|arg| rest.get(..word_count(arg, &word)?)) {
                 leading_options.extend_from_slice(option);
                 rest = &rest[option.len()..];

@@ -98,7 +98,8 @@ impl Cluster {
             }
             // The state machine needs entries that are not cached. In this example, that happens after a restart.
             Output::Fetch(fetch) => {
-                let (reader, entries) = (fetch.reader, disk.read(fetch));
+                let reader = fetch.reader;
+                let entries = disk.read(fetch);
                 self.events.push_back((id, Input::Fetched { reader, entries }));
             }
 

@@ -402,7 +402,8 @@ mod tests {
 
     #[test]
     fn stale_ack_does_not_trigger_second_snapshot() {
-        let (base, snapshot) = (8, 10);
+        let base = 8;
+        let snapshot = 10;
         let mut progress = Progress::new(12);
         progress.become_snapshot(snapshot);
         progress.on_snapshot_sent(true);

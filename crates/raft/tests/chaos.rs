@@ -100,8 +100,11 @@ impl Simulation {
     fn new(seed: u64) -> Simulation {
         let mut rng = Rng::new(seed);
         let count = [1, 2, 3, 3, 4, 5, 5][rng.below(7) as usize];
-        let (pre_vote, lease, early) = (rng.one_in(3, 4), rng.one_in(3, 4), rng.one_in(1, 2));
-        let (crash_odds, partition_odds) = (1 + rng.below(6), 1 + rng.below(8));
+        let pre_vote = rng.one_in(3, 4);
+        let lease = rng.one_in(3, 4);
+        let early = rng.one_in(1, 2);
+        let crash_odds = 1 + rng.below(6);
+        let partition_odds = 1 + rng.below(8);
         let lease_reads = rng.one_in(1, 4);
         let small = rng.one_in(1, 2);
         let changes = rng.one_in(2, 3);
@@ -143,7 +146,8 @@ impl Simulation {
 
     fn step(&mut self, number: u64, input: Input<Message>) {
         let raft = self.cluster.raft(number);
-        let (applied, committed) = (raft.applied(), raft.commit_index());
+        let applied = raft.applied();
+        let committed = raft.commit_index();
         if let Input::Connected { peer, .. } = input {
             self.cluster.member(number).raft.set_accepts_bound_reads(peer, self.rng.one_in(3, 4));
         }
@@ -208,7 +212,8 @@ impl Simulation {
     fn connect(&mut self, number: u64) {
         for other in (1..=self.count).filter(|&other| other != number) {
             let incarnation = |sim: &Simulation, number| sim.incarnations.get(&number).copied().unwrap_or(1);
-            let (local, remote) = (incarnation(self, number), incarnation(self, other));
+            let local = incarnation(self, number);
+            let remote = incarnation(self, other);
             self.step(other, Input::Connected { peer: id(number), link: LinkKind::Peer, incarnation: local });
             self.step(number, Input::Connected { peer: id(other), link: LinkKind::Peer, incarnation: remote });
         }
@@ -334,7 +339,8 @@ impl Simulation {
             96 if self.rng.one_in(1, self.partition_odds) => self.cluster.heal(),
             95 | 96 => self.deliver(),
             97 => {
-                let (number, to) = (self.random_member(), self.random_member());
+                let number = self.random_member();
+                let to = self.random_member();
                 let to = self.rng.one_in(1, 2).then_some(id(to));
                 self.step(number, Input::TransferLeadership { to });
             }
@@ -368,7 +374,8 @@ impl Simulation {
                 }
             }
             _ => {
-                let (a, b) = (self.random_member(), self.random_member());
+                let a = self.random_member();
+                let b = self.random_member();
                 self.cluster.blocked_links.insert((id(a), id(b)));
             }
         }

@@ -177,7 +177,8 @@ fn cache_exceeds_one_mib_only_for_lagging_follower() {
 #[test]
 fn fetched_entries_are_read_ahead_and_split_by_size() {
     let mut config = Config::new(id(1));
-    (config.message_bytes_max, config.inflight_bytes_max) = (2, 6);
+    config.message_bytes_max = 2;
+    config.inflight_bytes_max = 6;
     let mut leader = SingleMember::new(config, Disk::with_terms(&[1; 9]).recovered(Configuration::of((1..=3).map(NodeId))));
     leader.elect();
     let term = leader.raft.term();
@@ -227,7 +228,8 @@ fn a_follower_behind_the_log_gets_a_snapshot() {
         cluster.propose(leader, &format!("{number}"));
     }
     cluster.settle();
-    let (position, configuration) = (cluster.raft(leader).committed(), cluster.raft(leader).configuration().clone());
+    let position = cluster.raft(leader).committed();
+    let configuration = cluster.raft(leader).configuration().clone();
     let snapshot = Snapshot { position, configuration };
     cluster.step(leader, Input::SnapshotTaken { snapshot: snapshot.clone(), cut: position.index - 1 });
     cluster.member(leader).disk.compact(position.index - 1);

@@ -128,7 +128,8 @@ impl Member {
     }
 
     fn body(&mut self) -> Body {
-        let (last, committed) = (self.single.raft.last().index, self.single.raft.commit_index());
+        let last = self.single.raft.last().index;
+        let committed = self.single.raft.commit_index();
         let context = match self.rng.below(3) {
             0 => Bytes::new(),
             1 => Bytes::from(self.rng.next_u64().to_be_bytes().to_vec()),
@@ -195,7 +196,8 @@ impl Member {
                 self.step(Input::Propose { commands: vec![Bytes::from_static(b"c"); count] });
             }
             14 => {
-                let (peer, incarnation) = (self.peer(), self.rng.below(3));
+                let peer = self.peer();
+                let incarnation = self.rng.below(3);
                 self.step(Input::Connected { peer, link: LinkKind::Peer, incarnation });
             }
             15 => {
@@ -299,7 +301,8 @@ fn config(rng: &mut Rng) -> Config {
 #[test]
 fn invariants_hold_under_arbitrary_messages() {
     let seeds = std::env::var("SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(DEFAULT_SEEDS);
-    let (mut leader_reads, mut follower_reads) = (0, 0);
+    let mut leader_reads = 0;
+    let mut follower_reads = 0;
     for seed in 0..seeds {
         let mut member = Member::new(seed);
         member.single.now = Instant::ZERO + millis(1);

@@ -233,7 +233,8 @@ fn election_timeout_is_randomized_on_each_reset() {
         disable_extensions(&mut config);
         let mut raft = Raft::new(config, recovered.clone(), seed, Instant::ZERO);
         for _ in 0..10 {
-            let (now, mut out) = (raft.deadline(), Vec::new());
+            let now = raft.deadline();
+            let mut out = Vec::new();
             raft.step(now, Input::Timeout, &mut out);
             let delay = raft.deadline().since(now);
             assert!(timeout <= delay && delay < timeout * 2, "{delay:?}");

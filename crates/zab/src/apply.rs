@@ -62,7 +62,9 @@ impl Applier {
 
     /// Records that a snapshot has replaced the state machine.
     pub(crate) fn on_installed(&mut self, position: Position) {
-        (self.applied, self.applying, self.waiting_since) = (position, None, None);
+        self.applied = position;
+        self.applying = None;
+        self.waiting_since = None;
         if let Some(fetch) = &mut self.apply_fetch {
             fetch.stale = true;
         }
@@ -125,7 +127,8 @@ impl Applier {
 
     fn fetch_for_apply(&mut self, out: &mut Outputs, last: Position, budget: usize) {
         self.apply_fetch = Some(PendingReadForApply { last, budget, stale: false });
-        let (first, last) = (self.applied.zxid(), last.zxid());
+        let first = self.applied.zxid();
+        let last = last.zxid();
         out.push(Output::Fetch(Fetch { reader: FetchRecipient::Machine, first, last, budget }));
     }
 
@@ -154,7 +157,8 @@ impl Applier {
     pub(crate) fn on_applied(&mut self, position: Position) {
         // Ignore a report from a state machine that has since been replaced.
         let Some(applying) = self.applying.filter(|&applying| position <= applying && position > self.applied) else { return };
-        (self.applied, self.waiting_since) = (position, None);
+        self.applied = position;
+        self.waiting_since = None;
         if position == applying {
             self.applying = None;
         }

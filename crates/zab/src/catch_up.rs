@@ -118,7 +118,8 @@ impl Follower<'_> {
     /// Validates the leader's next transaction and appends it to the log.
     fn log_entry(&mut self, entry: Entry) -> Result<(), LeaveReason> {
         let position = entry.position;
-        let (is_observer, end) = (!self.ensemble.is_participant(), self.end_of_history());
+        let is_observer = !self.ensemble.is_participant();
+        let end = self.end_of_history();
         if matches!(self.following.stage, Stage::Connecting { .. } | Stage::Discovery | Stage::Sync) {
             return Err(LeaveReason::ProtocolViolation { what: "unexpected PROPOSAL" });
         }
@@ -337,7 +338,9 @@ impl Follower<'_> {
             return Err(LeaveReason::ProtocolViolation { what: "unexpected UPTODATE" });
         }
 
-        let (leader, elected, epoch) = (self.following.leader, self.following.elected, self.following.epoch);
+        let leader = self.following.leader;
+        let elected = self.following.elected;
+        let epoch = self.following.epoch;
         self.following.stage = Stage::Serving;
         self.following.serves_from = self.following.leader_committed;
         self.log.commit(self.following.leader_committed);

@@ -240,7 +240,8 @@ impl fmt::Display for Decision {
                 write!(f, "requesting a snapshot from leader {leader}: no local data is usable")
             }
             Decision::WantsSnapshot { leader: NodeId(leader), cut, applied } => {
-                let (cut, applied) = (ZxidDisplay(*cut), ZxidDisplay(*applied));
+                let cut = ZxidDisplay(*cut);
+                let applied = ZxidDisplay(*applied);
                 write!(f, "requesting a snapshot from leader {leader}: cannot continue from {cut}, applied up to {applied}")
             }
             Decision::Reconfigured { version, voters: 1 } => {

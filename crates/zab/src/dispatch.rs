@@ -89,7 +89,9 @@ impl Zab {
             }
             RoleState::Leading(leading) => {
                 self.polls.poll_voters(&self.ensemble, &mut self.out, self.now);
-                let (ensemble, polls, now) = (&self.ensemble, &self.polls, self.now);
+                let ensemble = &self.ensemble;
+                let polls = &self.polls;
+                let now = self.now;
                 if let Err(reason) = heartbeat::check_electors(leading, ensemble, polls, now)
                     .and_then(|()| self.election_state.reachability.check_connections(leading, ensemble, polls, now))
                 {

@@ -28,7 +28,8 @@ impl Zab {
     /// Keeps this server's epochs in line with its log, and compares them with those of a new leader.
     pub(crate) fn track_epochs(&mut self) {
         let Some(detector) = &mut self.loss_detector else { return };
-        let (own, log) = (&mut detector.epochs, &mut self.log);
+        let own = &mut detector.epochs;
+        let log = &mut self.log;
 
         match &self.role {
             RoleState::Leading(leading) if leading.is_established() => {

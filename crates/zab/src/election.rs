@@ -255,7 +255,8 @@ impl Election<'_> {
 
     /// Resends the vote with exponential backoff, in case notifications were lost.
     fn on_resend_timeout(&mut self) {
-        let (agree, of) = (self.matching_vote_count(), self.ensemble.voter_count());
+        let agree = self.matching_vote_count();
+        let of = self.ensemble.voter_count();
         // Peers do not announce a new leader to observers or unlisted servers, so these poll at least once per tick.
         let must_poll = !self.ensemble.is_voter() || self.ensemble.lists.is_unknown_to_any_peer();
         let max = self.ensemble.config.notification_interval_max;
@@ -358,7 +359,8 @@ impl Election<'_> {
 
     fn on_looking_vote(&mut self, from: NodeId, notification: Notification) {
         let Some(election) = &self.looking.election else { return };
-        let (initial, proposal) = (election.initial, election.proposal);
+        let initial = election.initial;
+        let proposal = election.proposal;
 
         // A server with an untrusted database neither casts nor receives votes.
         if initial.zxid == -1 || notification.vote.zxid == -1 {
@@ -460,7 +462,8 @@ impl Election<'_> {
     /// Replies to an outdated vote or round. Rate-limited, because a peer that does not list this server responds with the same
     /// vote again.
     fn reply_to_stale_vote(&mut self, peer: NodeId) {
-        let (now, interval) = (self.now, self.ensemble.config.notification_interval_min);
+        let now = self.now;
+        let interval = self.ensemble.config.notification_interval_min;
         let Some(election) = &mut self.looking.election else { return };
         if election.corrected.get(&peer).is_none_or(|&sent_at| now >= sent_at + interval) {
             election.corrected.insert(peer, now);
@@ -510,9 +513,11 @@ impl Election<'_> {
     }
 
     fn finalize(&mut self, reason: FinalizeWaitEndReason) {
-        let (agree, of) = (self.matching_vote_count(), self.ensemble.voter_count());
+        let agree = self.matching_vote_count();
+        let of = self.ensemble.voter_count();
         let Some(election) = &self.looking.election else { return };
-        let (vote, round) = (election.proposal, self.election_state.round);
+        let vote = election.proposal;
+        let round = self.election_state.round;
         let leader = NodeId(vote.leader as u64);
         self.out.explain(Decision::Elected { leader, round, agree, of, because: reason });
         self.winner = Some((vote, round));
@@ -521,8 +526,9 @@ impl Election<'_> {
     /// Handles the notification of a peer that has finished its election and now follows or leads (`receivedFollowingNotification`,
     /// `receivedLeadingNotification`).
     fn on_decided_vote(&mut self, from: NodeId, leader: NodeId, notification: Notification) {
-        let (me, round, may_lead) =
-            (self.ensemble.id(), self.election_state.round, self.log.is_trusted() && self.ensemble.is_voter());
+        let me = self.ensemble.id();
+        let round = self.election_state.round;
+        let may_lead = self.log.is_trusted() && self.ensemble.is_voter();
         // An established leader reports its own epoch, but the zxid with which it was elected (ZOOKEEPER-1732). So does a new leader
         // that lacks that epoch's transactions. Once this server has accepted a later epoch, it can follow neither.
         let Vote { epoch, zxid, .. } = notification.vote;

@@ -98,7 +98,8 @@ impl Zab {
             return false;
         }
 
-        let (shown, start) = (ShownHistory { position: last, leader: None }, leading.epoch_start());
+        let shown = ShownHistory { position: last, leader: None };
+        let start = leading.epoch_start();
         let is_own = (start..=self.log.last().max(start)).contains(&last);
         if is_own || last.epoch > start.epoch || !shown.is_missing_from(leading.summary.0) {
             return false;

@@ -224,7 +224,8 @@ impl Follower<'_> {
 
     pub(crate) fn check_timers(&mut self) -> Result<(), LeaveReason> {
         let timeout = self.following.leader_timeout(&self.ensemble.config);
-        let (leader, stage) = (self.following.leader, self.following.stage);
+        let leader = self.following.leader;
+        let stage = self.following.stage;
 
         match stage {
             Stage::Connecting { retry_at } => {
@@ -295,7 +296,8 @@ impl Follower<'_> {
 
     /// Accepts and persists the leader's epoch, then acknowledges it (Zab paper, step f.1.1).
     fn on_leader_info(&mut self, epoch: u64) -> Result<(), LeaveReason> {
-        let (accepted, current) = (self.log.accepted(), self.log.current());
+        let accepted = self.log.accepted();
+        let current = self.log.current();
         let last = self.log.is_trusted().then_some(self.log.last());
         if self.following.stage != Stage::Discovery {
             return Err(LeaveReason::ProtocolViolation { what: "unexpected LEADERINFO" });

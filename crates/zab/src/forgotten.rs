@@ -278,7 +278,8 @@ impl Zab {
     /// Updates a serving server's own record, and sends it to the other voters at most once per heartbeat interval. Followers tell
     /// each other too, because a Java leader passes nothing on.
     pub(crate) fn announce_position(&mut self) {
-        let (me, notification) = (self.id(), self.notification());
+        let me = self.id();
+        let notification = self.notification();
         let Some(detector) = &mut self.loss_detector else { return };
         detector.has_news = false;
         let Some(notification) = notification else { return };

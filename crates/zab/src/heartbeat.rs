@@ -89,7 +89,8 @@ fn check_active_quorum(
     polls: &mut Polls,
     now: Instant,
 ) -> Result<(), StepDownReason> {
-    let (me, of) = (ensemble.id(), ensemble.voter_count());
+    let me = ensemble.id();
+    let of = ensemble.voter_count();
     let is_active = |id| id == me || leading.learners.get(&id).is_some_and(|learner| learner.is_active(&ensemble.config));
     // After a reconfig, the learners may be moving to the successor.
     let has_quorum = leading.successor.is_some() || ensemble.lists.is_quorum(is_active);
@@ -112,7 +113,8 @@ fn check_active_quorum(
 /// but does not follow. That voter cannot join a leader without a quorum (`FastLeaderElection.receivedFollowingNotification`).
 /// Without such a voter, a new election would only interrupt a slow synchronization.
 pub(crate) fn check_electors(leading: &Leading, ensemble: &Ensemble, polls: &Polls, now: Instant) -> Result<(), StepDownReason> {
-    let (me, timeout) = (ensemble.id(), ensemble.config.poll_interval() * ELECTOR_POLLS);
+    let me = ensemble.id();
+    let timeout = ensemble.config.poll_interval() * ELECTOR_POLLS;
     let follows = |id| match leading.learners.get(&id) {
         Some(learner) => polls.unanswered(id) < ELECTOR_POLLS || now.since(learner.last_contact) < timeout,
         None => id == me || polls.latest(id).is_some_and(|it| it.state != State::Looking && it.vote.leader == me.0 as i64),

@@ -81,7 +81,8 @@ impl LogTail {
 
     /// The entries in the window after `position`, up to and including `upto`.
     pub(crate) fn between(&self, position: Position, upto: Position) -> impl Iterator<Item = &Entry> {
-        let (first, end) = (self.index_after(position), self.index_after(upto));
+        let first = self.index_after(position);
+        let end = self.index_after(upto);
         self.window.range(first..end.max(first)).map(|(_, entry)| entry)
     }
 
@@ -105,7 +106,8 @@ impl LogTail {
             if used <= bytes as u64 || first.position > upto {
                 return;
             }
-            (self.bytes_before, self.before) = (*bytes_upto, first.position);
+            self.bytes_before = *bytes_upto;
+            self.before = first.position;
             self.window.pop_front();
         }
     }

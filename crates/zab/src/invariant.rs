@@ -58,11 +58,14 @@ impl Zab {
     /// Stops a production server before its driver executes the outputs of a corrupt state. So an assertion belongs here only if it
     /// takes constant time, protects data, and holds for every input from a peer.
     fn check_safety(&self) {
-        let (current, accepted) = (self.log.current(), self.log.accepted());
+        let current = self.log.current();
+        let accepted = self.log.accepted();
         assert!(current <= accepted, "currentEpoch {current} beyond acceptedEpoch {accepted}");
 
         // Read-only mode applies uncommitted transactions, so only the log bounds the applied position.
-        let (last, committed, synced) = (self.log.last(), self.log.committed(), self.log.disk.synced());
+        let last = self.log.last();
+        let committed = self.log.committed();
+        let synced = self.log.disk.synced();
         assert!(self.applier.applied() <= last, "applied {} beyond the log's end {last}", self.applier.applied());
         assert!(committed <= last, "committed {committed} beyond the log's end {last}");
         assert!(synced <= last, "synced {synced} beyond the log's end {last}");

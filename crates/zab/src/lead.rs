@@ -393,19 +393,22 @@ impl Leader<'_> {
     /// Establishes the epoch and commits its initial history once a quorum has acknowledged NEWLEADER (`waitForNewLeaderAck`; Zab
     /// paper, step l.2.2).
     pub(crate) fn establish(&mut self) {
-        let (me, of) = (self.ensemble.id(), self.ensemble.voter_count());
+        let me = self.ensemble.id();
+        let of = self.ensemble.voter_count();
         if self.leading.phase != Some(EpochPhase::NewLeader) {
             return;
         }
 
-        let (epoch_start, local) = (self.leading.epoch_start(), self.local_ack());
+        let epoch_start = self.leading.epoch_start();
+        let local = self.local_ack();
         let is_synced = |id: NodeId| if id == me { local >= epoch_start } else { self.leading.has_history(id) };
         if local < epoch_start || !self.ensemble.lists.is_quorum(is_synced) {
             return;
         }
 
         let have = self.ensemble.config.configuration.voters.iter().filter(|&&id| is_synced(id)).count();
-        let (epoch, last) = (epoch_start.epoch, self.leading.initial);
+        let epoch = epoch_start.epoch;
+        let last = self.leading.initial;
         self.out.explain(Decision::Leads { epoch, last, have, of });
         self.leading.phase = None;
         // LOOKING voters can join now that this leader has a quorum.

@@ -73,7 +73,9 @@ impl Leader<'_> {
         self.leading.full_tick = !self.leading.full_tick;
         let full_tick = !self.leading.full_tick;
 
-        let (me, now, timeout) = (self.ensemble.config.id, self.now, self.ensemble.config.sync_timeout());
+        let me = self.ensemble.config.id;
+        let now = self.now;
+        let timeout = self.ensemble.config.sync_timeout();
         let learners = &self.leading.learners;
         let contacts =
             learners.iter().filter(|(_, learner)| learner.stage.has_acked() && now.since(learner.last_contact) < timeout);
@@ -112,7 +114,8 @@ impl Leader<'_> {
     ///
     /// The timers resume at least half a tick after the contact does, when the ping replies have delivered the touches.
     fn suspend_timers_without_quorum(&mut self) {
-        let (me, tick) = (self.ensemble.id(), self.ensemble.config.tick);
+        let me = self.ensemble.id();
+        let tick = self.ensemble.config.tick;
         let has_replied = |id| self.leading.learners.get(&id).is_some_and(|learner| self.now.since(learner.last_contact) <= tick);
         if !self.ensemble.lists.is_quorum(|id| id == me || has_replied(id)) {
             self.leading.timers_resume_at = self.now + tick;

@@ -137,7 +137,8 @@ impl Learner {
     }
 
     pub(crate) fn status(&self) -> crate::LearnerStatus {
-        let (synced, pending_syncs) = (self.stage.has_acked(), self.syncs.len());
+        let synced = self.stage.has_acked();
+        let pending_syncs = self.syncs.len();
         crate::LearnerStatus { observer: !self.is_participant, synced, acked: self.acked, pending_syncs }
     }
 }

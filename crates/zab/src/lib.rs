@@ -466,7 +466,9 @@ impl Consensus for Zab {
     }
 
     fn deadline(&self) -> Instant {
-        let (config, log, now) = (self.config(), &self.log, self.now);
+        let config = self.config();
+        let log = &self.log;
+        let now = self.now;
         let role = match &self.role {
             RoleState::Looking(looking) => {
                 election::looking_deadline(looking, config, log, now).min(self.read_only.deadline(now))

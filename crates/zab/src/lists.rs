@@ -59,8 +59,11 @@ impl ServerLists {
     pub(crate) fn new(me: NodeId, current: Configuration, previous: Vec<Configuration>) -> ServerLists {
         let applies = |list: &Configuration| !same_quorums(list, &current) && KeptVoters::of(list, &current) != KeptVoters::None;
         let previous = previous.into_iter().filter(applies).collect();
-        let (peers, reports, pinned) = (SmallMap::new(), SmallMap::new(), SmallMap::new());
-        let (evidence, ignored) = (SplitEvidence::default(), SmallSet::new());
+        let peers = SmallMap::new();
+        let reports = SmallMap::new();
+        let pinned = SmallMap::new();
+        let evidence = SplitEvidence::default();
+        let ignored = SmallSet::new();
         let mut lists = ServerLists { me, current, previous, peers, reports, pinned, is_uniform: false, evidence, ignored };
         lists.update_uniform();
         lists

@@ -98,7 +98,8 @@ impl Follower<'_> {
 
     /// A packet from an observer of this follower (`LearnerHandler.run`).
     pub(crate) fn on_observer_packet(&mut self, from: NodeId, packet: Packet) {
-        let (leader, epoch) = (self.following.leader, self.following.epoch);
+        let leader = self.following.leader;
+        let epoch = self.following.epoch;
         let Some(observer) = self.following.hosted.observers.get_mut(&from) else { return };
         observer.last_contact = self.now;
         let requester = ObserverConnectionId { id: from, connection: observer.connection };
@@ -196,7 +197,8 @@ impl Follower<'_> {
     fn drop_unhealthy_observers(&mut self) {
         let sent = self.log.history().bytes_upto(self.log.committed());
         let drop_reason = |observer: &Learner| {
-            let (idle, bytes) = (self.now.since(observer.last_contact), sent.saturating_sub(observer.acked_bytes) as usize);
+            let idle = self.now.since(observer.last_contact);
+            let bytes = sent.saturating_sub(observer.acked_bytes) as usize;
             match observer.stage {
                 Stage::Serving if bytes > self.ensemble.config.inflight_bytes_max => Some(DropLearnerReason::Lags { bytes }),
                 Stage::Elected { last: Some(last) } if idle >= self.ensemble.config.sync_timeout() => {

@@ -61,7 +61,7 @@ impl MasterSelector {
         }
 
         // Time without a leader does not count toward the search timeout.
-        let (now, limit) = (now, ensemble.config.init_timeout());
+        let limit = ensemble.config.init_timeout();
         let search = self.search.take().filter(|search| now.since(search.last_attempt_at) < limit);
         let search =
             self.search.insert(search.unwrap_or(MasterSearch { since: now, last_attempt_at: now, tried: SmallSet::new() }));
@@ -88,7 +88,8 @@ impl MasterSelector {
         let Some(search) = &mut self.search else { return };
         search.last_attempt_at = now;
         if following.stage == Stage::Serving {
-            (search.since, search.tried) = (now, SmallSet::from([following.leader]));
+            search.since = now;
+            search.tried = SmallSet::from([following.leader]);
         }
     }
 }

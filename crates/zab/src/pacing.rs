@@ -17,14 +17,16 @@ const CREDIT_MAX: u64 = 16;
 
 /// Credits a learner for a forwarded write.
 pub(crate) fn credit_forwarded(config: &Config, log: &Log, learner: &mut Learner, bytes: usize) {
-    let (proposed, credit_max) = (log.history().bytes(), CREDIT_MAX.saturating_mul(config.inflight_bytes_max as u64));
+    let proposed = log.history().bytes();
+    let credit_max = CREDIT_MAX.saturating_mul(config.inflight_bytes_max as u64);
     let credit = learner.credit_until.saturating_sub(proposed) + CREDIT_PER_BYTE * bytes as u64;
     learner.credit_until = proposed + credit.min(credit_max);
 }
 
 /// Whether proposals wait for a learner to catch up.
 pub(crate) fn waits_for_forwarder(leading: &Leading, config: &Config, log: &Log, now: Instant) -> bool {
-    let (proposed, limit) = (log.history().bytes(), config.inflight_bytes_max as u64);
+    let proposed = log.history().bytes();
+    let limit = config.inflight_bytes_max as u64;
     leading.learners.values().any(|learner| {
         learner.credit_until.saturating_sub(proposed) > limit
             && proposed - learner.acked_bytes > limit - limit / 4

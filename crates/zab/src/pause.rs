@@ -30,7 +30,8 @@ pub(crate) fn detect_pause(
     resumed_at: Instant,
 ) -> bool {
     let half_tick = ensemble.config.tick / 2;
-    let (serving, joining) = (ensemble.config.sync_timeout() / 2, ensemble.config.init_timeout() / 2);
+    let serving = ensemble.config.sync_timeout() / 2;
+    let joining = ensemble.config.init_timeout() / 2;
 
     let overdue = match role {
         RoleState::Leading(leading) if leading.is_established() => {

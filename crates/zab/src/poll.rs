@@ -68,7 +68,8 @@ impl Notification {
 impl Polls {
     /// Starts a new series, in which silent peers stay silent.
     pub(crate) fn restart(&mut self, first_at: Instant) {
-        (self.next_at, self.count) = (first_at, 0);
+        self.next_at = first_at;
+        self.count = 0;
         self.peers.values_mut().for_each(|peer| (peer.latest, peer.is_exempt) = (None, false));
     }
 
@@ -86,14 +87,16 @@ impl Polls {
     pub(crate) fn on_notification(&mut self, from: NodeId, notification: Notification) {
         let peer = self.peers.get_or_default(from);
         if notification.is_poll() {
-            (peer.sends_polls, peer.is_exempt) = (true, false);
+            peer.sends_polls = true;
+            peer.is_exempt = false;
         } else {
             let previous = peer.latest.replace(notification);
             let stays_looking = notification.state == State::Looking && previous.is_some_and(|it| it.state == State::Looking);
             // The peer must have received a poll, or two servers that both poll could exempt each other.
             peer.is_exempt = stays_looking && !peer.sends_polls && (peer.is_exempt || peer.unanswered > 0);
         }
-        (peer.unanswered, peer.has_closed) = (0, false);
+        peer.unanswered = 0;
+        peer.has_closed = false;
     }
 
     /// Handles a new or closed election link. The peer may be another process now.

@@ -80,7 +80,8 @@ fn probe_zxid(sequence: u64) -> Position {
 
 /// Handles a sync from a local client.
 pub(crate) fn on_read(role: &mut RoleState, log: &Log, out: &mut Outputs, applied: Position, id: ReadId) {
-    let (serving, last) = (role.is_serving(applied), log.last());
+    let serving = role.is_serving(applied);
+    let last = log.last();
     match role {
         RoleState::Leading(leading) if serving => {
             leading.sync_sequence += 1;

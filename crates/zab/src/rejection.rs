@@ -36,7 +36,8 @@ impl Election<'_> {
 impl ElectionState {
     /// Computes the backoff on leaving a leader. `None` if the connection was healthy.
     pub(crate) fn next_backoff(&self, following: &Following, config: &Config, now: Instant) -> Option<RejoinBackoff> {
-        let (leader, max) = (following.elected, backoff_max(config));
+        let leader = following.elected;
+        let max = backoff_max(config);
         if following.stage == Stage::Serving && now.since(following.since) >= max {
             return None;
         }

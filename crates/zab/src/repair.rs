@@ -28,7 +28,8 @@ impl Log {
     /// Whether the candidate's history is at least as recent as this server's.
     pub(crate) fn is_up_to_date(&self, vote: Vote) -> bool {
         let (current, last) = self.required_history();
-        let (offered, required) = ((vote.epoch, vote.zxid), (current as i64, last.zxid() as i64));
+        let offered = (vote.epoch, vote.zxid);
+        let required = (current as i64, last.zxid() as i64);
         // The vote for a successor only claims the last zxid of the epoch, which is also the bound of an unknown history.
         offered > required || offered == required && !vote.is_for_successor()
     }

@@ -73,7 +73,9 @@ impl Zab {
 
     /// Runs `work` if this server leads.
     pub(crate) fn lead<T>(&mut self, work: impl FnOnce(&mut Leader<'_>) -> T) -> Option<T> {
-        let (now, applied, has_detector) = (self.now, self.applier.applied(), self.has_detector);
+        let now = self.now;
+        let applied = self.applier.applied();
+        let has_detector = self.has_detector;
         let Zab { role: RoleState::Leading(leading), ensemble, log, links, unleased, polls, out, .. } = self else { return None };
 
         let was_established = leading.is_established();
@@ -258,7 +260,8 @@ impl Zab {
         let RoleState::Leading(leading) = &mut self.role else { return };
         self.election_state.reachability.on_step_down(leading, &self.ensemble, &reason, self.now);
 
-        let (epoch, peers) = (leading.epoch, leading.peers());
+        let epoch = leading.epoch;
+        let peers = leading.peers();
         for id in leading.take_reads() {
             self.out.push(Output::Drop { what: Dropped::Read(id), reason: DropReason::LeaderChanged });
         }

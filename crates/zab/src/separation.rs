@@ -38,7 +38,8 @@ pub enum SplitDecision {
 impl Zab {
     /// Whether a notification comes from another ensemble, and must be ignored.
     pub(crate) fn is_from_other_ensemble(&mut self, from: NodeId, notification: &Notification) -> bool {
-        let (is_empty, was_superseded) = (self.log.is_fresh(), self.ensemble.lists.is_superseded());
+        let is_empty = self.log.is_fresh();
+        let was_superseded = self.ensemble.lists.is_superseded();
         let has_split_off = if self.ensemble.is_reconfigurable() {
             self.ensemble.has_sender_split_off()
         } else {

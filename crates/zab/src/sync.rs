@@ -162,13 +162,15 @@ impl Host<'_> {
             _ => return,
         };
 
-        let (connection, last) = (learner.connection, self.log.history().before());
+        let connection = learner.connection;
+        let last = self.log.history().before();
         // A read for an earlier connection is still pending. `on_fetched` resumes this learner afterwards.
         if self.links.transfers.fetches.contains_key(&to) {
             return;
         }
         self.links.transfers.fetches.insert(to, PendingLogRead { connection, last, budget });
-        let (first, last) = (first.zxid(), last.zxid());
+        let first = first.zxid();
+        let last = last.zxid();
         self.out.push(Output::Fetch(Fetch { reader: FetchRecipient::Peer(to), first, last, budget }));
     }
 

@@ -112,7 +112,8 @@ pub(crate) struct Handover {
 
 impl Handover {
     pub(crate) fn on_elected(&mut self) {
-        (self.successor_vote, self.client_drain) = (None, ClientDrain::None);
+        self.successor_vote = None;
+        self.client_drain = ClientDrain::None;
     }
 
     pub(crate) fn take_drain_request(&mut self) -> bool {
@@ -261,7 +262,8 @@ impl Handover {
 
     /// Sets this server's first vote in the next election.
     fn vote_for_successor(&mut self, ensemble: &Ensemble, log: &Log, successor: Option<NodeId>) {
-        let (epoch, zxid) = (log.current() as i64, Position::new(log.current(), u32::MAX.into()).zxid() as i64);
+        let epoch = log.current() as i64;
+        let zxid = Position::new(log.current(), u32::MAX.into()).zxid() as i64;
         self.successor_vote =
             successor.filter(|&id| ensemble.can_succeed(id)).map(|id| Vote { epoch, zxid, leader: id.0 as i64 });
     }

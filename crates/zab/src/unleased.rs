@@ -131,7 +131,9 @@ impl UnleasedServers {
     /// Called when this server has established `epoch`, or has received its UPTODATE.
     pub(crate) fn begin_epoch(&mut self, leader: NodeId, epoch: u64) {
         let UnleasedServers { list, served_epoch, is_informed, has_exchanged, has_changed, .. } = self;
-        (*is_informed, *has_exchanged, *has_changed) = (served_epoch.is_some(), false, true);
+        *is_informed = served_epoch.is_some();
+        *has_exchanged = false;
+        *has_changed = true;
         if served_epoch.replace(epoch) != Some(epoch) {
             for (id, until) in core::mem::take(&mut list.lost) {
                 extend(&mut list.detached, id, until);
@@ -142,7 +144,8 @@ impl UnleasedServers {
 
     /// Called before this server stops leading, or leaves its leader for `reason`.
     pub(crate) fn end_epoch(&mut self, role: &RoleState, ensemble: &Ensemble, now: Instant, reason: Option<LeaveReason>) {
-        let (attached, timeout) = (self.attached_unleased(ensemble, role.learners()), ensemble.config.sync_timeout());
+        let attached = self.attached_unleased(ensemble, role.learners());
+        let timeout = ensemble.config.sync_timeout();
         let UnleasedServers { settings: Some(_), list, has_exchanged, .. } = self else { return };
         for id in core::mem::take(&mut list.connected).into_iter().chain(attached) {
             extend(&mut list.lost, id, now + timeout);
@@ -176,7 +179,8 @@ impl UnleasedServers {
         is_dropped: bool,
     ) {
         let (Some(learner), Some(settings)) = (learners.get(&id), self.settings) else { return };
-        let (servers, silence) = (self.unleased_at(ensemble, id, learner), now.since(learner.last_contact));
+        let servers = self.unleased_at(ensemble, id, learner);
+        let silence = now.since(learner.last_contact);
         if servers.is_empty() {
             return;
         }
@@ -348,7 +352,8 @@ impl UnleasedList {
     fn merge(&mut self, payload: &[(i64, i32)], now: Instant, remaining_max: Duration) -> Vec<NodeId> {
         let mut connected = Vec::new();
         for &(id, value) in payload.iter().take(SERVERS_MAX) {
-            let (id, remaining) = (NodeId(id as u64), Duration::from_millis(value.unsigned_abs().into()).min(remaining_max));
+            let id = NodeId(id as u64);
+            let remaining = Duration::from_millis(value.unsigned_abs().into()).min(remaining_max);
             match value {
                 CONNECTED => connected.push(id),
                 _ if value < 0 => extend(&mut self.lost, id, now + remaining),

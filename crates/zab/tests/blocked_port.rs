@@ -88,7 +88,8 @@ fn voters_elect_another_while_a_java_winner_waits_for_them() {
 #[test]
 fn winner_that_refuses_connections_is_not_polled() {
     let mut config = zab::Config::new(id(1), consensus::Configuration::of((1..=3).map(id)));
-    (config.connect_retry, config.connect_attempts) = (millis(20), 25);
+    config.connect_retry = millis(20);
+    config.connect_attempts = 25;
     let mut server = TestServer::with_config(config, &Durable::default(), 0);
     let vote = Vote { epoch: 0, zxid: 0, leader: 3 };
     [2, 3].into_iter().for_each(|peer| server.notify(peer, State::Looking, vote, 1));

@@ -6,9 +6,11 @@ use std::collections::BTreeMap;
 #[test]
 fn committed_entries_survive_random_faults() {
     let env_or = |name: &str, default: u64| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);
-    let (first, count) = (env_or("FIRST", 0), env_or("SEEDS", 300));
+    let first = env_or("FIRST", 0);
+    let count = env_or("SEEDS", 300);
     let mut syncs = BTreeMap::new();
-    let (mut committed, mut epochs) = (0, 0);
+    let mut committed = 0;
+    let mut epochs = 0;
     for seed in first..first + count {
         let sim = run(seed, if seed % 3 == 0 { tiny_limits } else { small_limits });
         committed += sim.committed.len();

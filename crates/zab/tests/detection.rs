@@ -126,7 +126,9 @@ fn election_does_not_wait_for_a_leader_whose_links_have_both_closed() {
 #[test]
 fn looking_peer_is_polled_regularly_only_if_it_polls_too() {
     let mut server = server(1, 7);
-    let (java, quorate, following) = (2, 3, 4);
+    let java = 2;
+    let quorate = 3;
+    let following = 4;
     let vote = Vote { epoch: 0, zxid: 0, leader: 7 };
     server.notify(quorate, State::Looking, Vote { epoch: -1, zxid: -1, leader: 3 }, 0);
     let mut peers = [(java, State::Looking, 2, 0), (quorate, State::Looking, 2, 0), (following, State::Following, 1, 0)];

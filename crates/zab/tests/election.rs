@@ -141,7 +141,8 @@ fn different_lists_cause_no_notification_loop() {
     let start_server = |me: u64, voters: u64| {
         TestServer::with_config(Config::new(id(me), Configuration::of((1..=voters).map(NodeId))), &durable, 9)
     };
-    let (mut one, mut five) = (start_server(1, 4), start_server(5, 5));
+    let mut one = start_server(1, 4);
+    let mut five = start_server(5, 5);
     let mut sent = 0;
     for iteration in 0..100 {
         if iteration == 50 {
@@ -218,8 +219,8 @@ fn finalize_wait_ends_when_no_better_vote_is_possible() {
 #[test]
 fn former_voter_votes_again_if_a_voter_still_needs_it() {
     let durable = Durable::with(1, vec![entry(1, 1, "a")]);
-    let (old, new) =
-        (Configuration::of([id(1), id(3)]), Configuration { learners: [id(3)].into(), ..Configuration::of([id(1), id(2)]) });
+    let old = Configuration::of([id(1), id(3)]);
+    let new = Configuration { learners: [id(3)].into(), ..Configuration::of([id(1), id(2)]) };
     for (lists, votes) in [(vec![new.clone()], false), (vec![old.clone()], false), (vec![new.clone(), old.clone()], true)] {
         let mut server = TestServer::with_config(Config::new(id(3), new.clone()), &durable, 9);
         server.zab.record_peer_configurations(id(1), &lists);

@@ -19,7 +19,8 @@ fn learner(me: u64, voted: Position) -> TestServer {
 }
 
 fn join(server: &mut TestServer, voted: Position) {
-    let (vote, round) = (Vote { epoch: 7, zxid: voted.zxid() as i64, leader: LEADER as i64 }, server.zab.round());
+    let vote = Vote { epoch: 7, zxid: voted.zxid() as i64, leader: LEADER as i64 };
+    let round = server.zab.round();
     server.notify(2, State::Following, vote, round);
     server.notify(LEADER, State::Leading, vote, round);
     assert_eq!(server.zab.leader(), Some(id(LEADER)), "{:?}", server.decisions());

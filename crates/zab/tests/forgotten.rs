@@ -15,7 +15,8 @@ fn follower(setup: fn(&mut Config)) -> TestServer {
     let mut server = TestServer::with_config(config, &durable, 9);
     server.zab.enable_peer_records(DirId::new(1).unwrap(), PeerRecords::parse("1=4.2").unwrap());
 
-    let (vote, round) = (Vote { epoch: 7, zxid: 0, leader: LEADER as i64 }, server.zab.round());
+    let vote = Vote { epoch: 7, zxid: 0, leader: LEADER as i64 };
+    let round = server.zab.round();
     server.notify(2, State::Following, vote, round);
     server.notify(LEADER, State::Leading, vote, round);
     server.connect(LEADER);

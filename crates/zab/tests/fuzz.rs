@@ -49,7 +49,8 @@ impl Server {
         let log: Vec<Entry> = (1..=rng.below(4)).map(|index| entry(Position::new(3, index))).collect();
         let hard_state = HardState { epoch: 3, current: 3, ..HardState::default() };
         let zab = Zab::new(config(&mut rng, configuration.clone()), Recovered::default(), 0, Instant::ZERO);
-        let (writes, pending_inputs) = (VecDeque::new(), VecDeque::new());
+        let writes = VecDeque::new();
+        let pending_inputs = VecDeque::new();
         let now = Instant::ZERO + Duration::from_millis(1);
         let snapshot = Position::ZERO;
         let mut server = Server {
@@ -291,12 +292,14 @@ impl Server {
                 }
             }
             31..=36 => {
-                let (from, notification) = (self.peer(), self.notification());
+                let from = self.peer();
+                let notification = self.notification();
                 self.step(Input::Receive { from, message: Message::Notification(notification) });
             }
             37..=41 => self.drive_progress(),
             _ => {
-                let (from, packet) = (self.likely_peer(), self.packet());
+                let from = self.likely_peer();
+                let packet = self.packet();
                 let message = Message::Packet(packet);
                 if let Message::Packet(Packet::Snapshot { position }) = message {
                     // A new snapshot does not overwrite one that is installed or being installed.
@@ -403,8 +406,10 @@ fn entry(position: Position) -> Entry {
 #[test]
 fn invariants_hold_under_arbitrary_input() {
     let env_or = |name: &str, default: u64| std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default);
-    let (first, count) = (env_or("FIRST", 0), env_or("SEEDS", 300));
-    let (mut leader_steps, mut learner_steps) = (0, 0);
+    let first = env_or("FIRST", 0);
+    let count = env_or("SEEDS", 300);
+    let mut leader_steps = 0;
+    let mut learner_steps = 0;
     for seed in first..first + count {
         let mut server = Server::new(seed);
         for _ in 0..600 {

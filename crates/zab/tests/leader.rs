@@ -123,7 +123,8 @@ fn leader_steps_down_if_follower_is_ahead() {
 fn learner_with_log_prefix_gets_diff() {
     let newleader = [Packet::NewLeader { epoch: 5 }];
     let diff = [Packet::Diff { upto: at(4, 2) }];
-    let (c, d) = (pair(4, 1, "c"), pair(4, 2, "d"));
+    let c = pair(4, 1, "c");
+    let d = pair(4, 2, "d");
     // Cover both the in-memory tail and chunked disk reads.
     for tail in [0, 1, 9] {
         assert_eq!(sync_packets(Some(at(4, 2)), tail), packets(&[&diff, &newleader]), "learner is up to date");
@@ -167,7 +168,8 @@ fn quorate_learner_with_extra_entries_before_a_committed_epoch_gets_trunc() {
         server.zab.set_peer_is_java(id(2), false);
         server.lead_with(2, 2, Some(at(2, 7)));
         complete_fetches(&mut server, &disk());
-        let (trunc, newleader) = ([Packet::Truncate { to: at(2, 2) }], [Packet::NewLeader { epoch: 5 }]);
+        let trunc = [Packet::Truncate { to: at(2, 2) }];
+        let newleader = [Packet::NewLeader { epoch: 5 }];
         assert_eq!(server.packets(2), packets(&[&trunc, &pair(4, 1, "c"), &pair(4, 2, "d"), &newleader]));
     }
 }

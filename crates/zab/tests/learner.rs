@@ -83,7 +83,8 @@ fn diff_appends_and_newleader_ack_waits_for_fsync() {
     assert!(!server.zab.serving());
 
     server.receive(3, Packet::UpToDate);
-    let (up_to_date_ack, proposal_ack) = (Packet::Ack { position: at(5, 0) }, Packet::Ack { position: at(5, 1) });
+    let up_to_date_ack = Packet::Ack { position: at(5, 0) };
+    let proposal_ack = Packet::Ack { position: at(5, 1) };
     assert_eq!(server.packets(3), [up_to_date_ack, proposal_ack], "ACK of UPTODATE, then of the outstanding proposal");
     assert_eq!(server.apply(), [at(3, 1), at(4, 1), at(4, 2), at(4, 3)]);
     assert!(server.zab.serving());
@@ -397,7 +398,8 @@ fn reply_to_notifications(server: &mut TestServer) {
 fn rejoin_backoff_does_not_delay_elections() {
     let mut server = TestServer::new(1, 3, 0, &disk(), 9);
     let connect = Output::Connect { peer: crate::support::id(3), link: LinkKind::Quorum };
-    let (mut attempts, begin) = (Vec::new(), server.now);
+    let mut attempts = Vec::new();
+    let begin = server.now;
     while server.now.since(begin) < millis(10_000) {
         reply_to_notifications(&mut server);
         if server.out.contains(&connect) {
@@ -416,7 +418,8 @@ fn rejoin_backoff_does_not_delay_elections() {
     // Leader 3 crashes. The election with server 2 completes immediately, despite the backoff.
     server.out.clear();
     server.step(Input::Disconnected { peer: crate::support::id(3), link: LinkKind::Election, cause: LinkLoss::Refused });
-    let (vote, round) = (zab::Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 2 }, server.zab.round() + 1);
+    let vote = zab::Vote { epoch: 4, zxid: at(4, 2).zxid() as i64, leader: 2 };
+    let round = server.zab.round() + 1;
     server.notify(2, State::Looking, vote, round);
     assert_eq!(server.zab.leader(), Some(crate::support::id(2)), "{:?}", server.decisions());
 }

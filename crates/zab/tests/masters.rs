@@ -13,7 +13,8 @@ const LEADER: u64 = 3;
 
 fn start_server(me: u64, voters: u64, durable: &Durable, setup: fn(&mut Config, &mut ObserverConfig)) -> TestServer {
     let configuration = Configuration { learners: [id(4), id(5)].into(), ..Configuration::of((4 - voters..=3).map(id)) };
-    let (mut config, mut observer_config) = (Config::new(id(me), configuration), ObserverConfig::default());
+    let mut config = Config::new(id(me), configuration);
+    let mut observer_config = ObserverConfig::default();
     observer_config.masters = true;
     setup(&mut config, &mut observer_config);
     let mut server = TestServer::with_config(config, durable, 9);
@@ -125,7 +126,8 @@ fn master_forwards_requests_and_routes_replies() {
     let mut server = follower(|_, _| {});
     sync_observer(&mut server, 4);
     sync_observer(&mut server, 5);
-    let (revalidate, request) = (SessionMessage::Revalidate { session: 7, timeout: 100 }, Packet::Request(Bytes::from("write")));
+    let revalidate = SessionMessage::Revalidate { session: 7, timeout: 100 };
+    let request = Packet::Request(Bytes::from("write"));
     let reply = |valid| Packet::Revalidate(SessionMessage::Revalidated { session: 7, valid });
     server.receive(4, request.clone());
     server.step(Input::Read { id: ReadId(1) });
@@ -245,7 +247,8 @@ fn observer_falls_back_to_leader_after_init_limit() {
 #[test]
 fn observer_honors_reconnect_delay() {
     let mut server = start_server(4, 3, &Durable::default(), |_, observer_config| {
-        (observer_config.masters, observer_config.reconnect_delay) = (false, millis(60_000));
+        observer_config.masters = false;
+        observer_config.reconnect_delay = millis(60_000);
     });
     assert_eq!(join(&mut server), None);
     let delay = server.zab.deadline().since(server.now);

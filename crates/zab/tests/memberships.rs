@@ -38,7 +38,8 @@ fn later_epoch_of_a_pending_voter_matters_only_if_it_has_the_reconfig() {
 /// A clone of server 2 starts with an old server list, and reaches the leader only on the election port.
 #[test]
 fn clone_cannot_override_follower_lists() {
-    let (present, earlier) = ([1, 2, 3].map(NodeId), [2, 4, 5].map(NodeId));
+    let present = [1, 2, 3].map(NodeId);
+    let earlier = [2, 4, 5].map(NodeId);
     let mut server = established();
     let run_two_ticks = |server: &mut TestServer| {
         for _ in 0..4 {

@@ -151,7 +151,8 @@ fn every_pod_of_the_chart_is_restricted_and_only_members_are_selected() {
         assert_eq!(workloads.len(), 4, "the members, two hooks and the test");
         for (kind, object) in workloads {
             let pod = if kind == "Pod" { object } else { &object["spec"]["template"] };
-            let (outer, inner) = (&pod["spec"]["securityContext"], &pod["spec"]["containers"][0]["securityContext"]);
+            let outer = &pod["spec"]["securityContext"];
+            let inner = &pod["spec"]["containers"][0]["securityContext"];
             assert!(outer["runAsNonRoot"] == true && outer["seccompProfile"]["type"] == "RuntimeDefault", "{kind}: {outer}");
             assert!(inner["allowPrivilegeEscalation"] == false && inner["capabilities"]["drop"][0] == "ALL", "{kind}: {inner}");
             let services = of_kind(&objects, "Service").map(|service| &service["spec"]["selector"]);
@@ -463,7 +464,8 @@ fn zookeeper_serves_with_the_charts_certificate_files_and_passwords() {
         "--set=metrics.enabled=false,metrics.serviceMonitor.enabled=false",
         "--set=metrics.prometheusRule.enabled=false,metrics.dashboard.enabled=false",
     ]);
-    let (pki, port) = (Pki::new("ca", ECDSA), free_ports(1)[0]);
+    let pki = Pki::new("ca", ECDSA);
+    let port = free_ports(1)[0];
     pki.issue("tls", "member", MEMBER, "90");
     let dir = pki.path("");
     let remap = |text: &str| {

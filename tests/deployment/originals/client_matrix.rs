@@ -140,7 +140,8 @@ fn run_workload(rows: &mut [Row<'_>], mut clusters: [impl Servers; 2], pki: &Pki
 impl Run<'_, '_> {
     /// Runs a step on one implementation. Returns `None` if the step has failed.
     fn advance(mut self, step: Step, implementation: Implementation, servers: &impl Servers, pki: &Pki) -> Option<Self> {
-        let (name, transport) = (self.row.name(), self.row.transport);
+        let name = self.row.name();
+        let transport = self.row.transport;
         let driver = self.drivers[implementation as usize].get_or_insert_with(|| {
             servers.create(&driver::keys(&name), transport);
             let certificates = (transport == Transport::Tls).then(|| pki.path(""));

@@ -135,7 +135,8 @@ impl Dashboard {
         for panel in self.panels() {
             assert_eq!(panel["datasource"]["uid"], "${datasource}", "{panel}");
             for target in panel["targets"].as_array().expect("a panel has queries") {
-                let (query, legend) = (target["expr"].as_str().unwrap(), target["legendFormat"].as_str().unwrap());
+                let query = target["expr"].as_str().unwrap();
+                let legend = target["legendFormat"].as_str().unwrap();
                 pending.push((query, legend));
                 // An `or` would hide a misspelled metric.
                 for found in selector.find_iter(query).map(|found| found.as_str()) {

@@ -48,7 +48,8 @@ struct Operator {
 impl Operator {
     /// Starts the guide's cluster, enables authentication and imports the data.
     fn bootstrap(etcdctl: &Path) -> Operator {
-        let (setup, backup) = (page("etcd/setup.md"), page("etcd/backup.md"));
+        let setup = page("etcd/setup.md");
+        let backup = page("etcd/backup.md");
         let mut shell = Shell::open(&format!("{setup}{}", runbooks("etcd")));
         shell.program("etcdctl", etcdctl);
         shell.replace("http://", "https://");
@@ -81,7 +82,8 @@ impl Operator {
 
     fn back_up_and_restore(&mut self) {
         let lines = commands(&page("etcd/backup.md"));
-        let (mut restored, mut checks) = (0, 0);
+        let mut restored = 0;
+        let mut checks = 0;
         for line in &lines {
             match line.as_str() {
                 line if line.starts_with("quorate snapshot restore") => {
@@ -241,7 +243,8 @@ impl Operator {
         self.wait_voter(port);
         let as_alice =
             |key: &str| self.shell.try_run(&at(port, &format!("ETCDCTL_CERT=alice.crt ETCDCTL_KEY=alice.key etcdctl get {key}")));
-        let (permitted, forbidden) = (as_alice("shop/apples"), as_alice("empty"));
+        let permitted = as_alice("shop/apples");
+        let forbidden = as_alice("empty");
         assert!(permitted.is_ok(), "after {after}: {permitted:?}");
         assert!(forbidden.as_ref().is_err_and(|error| error.contains("permission denied")), "after {after}: {forbidden:?}");
         let (actual, revision) = self.read(port);

@@ -89,7 +89,8 @@ fn wait_healthy(url: &str) {
 
 /// Returns the guide's `m1.yml` with this member's name, data directory and ports.
 pub fn etcd_config(member: u16) -> String {
-    let (name, port) = (format!("m{member}"), |first: u16| format!(":{}", first + 100 * (member - 1)));
+    let name = format!("m{member}");
+    let port = |first: u16| format!(":{}", first + 100 * (member - 1));
     let adapt = |line: &str| {
         if line.starts_with("initial-cluster:") {
             line.to_owned()

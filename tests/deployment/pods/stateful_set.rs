@@ -68,7 +68,8 @@ impl StatefulSet {
     }
 
     pub fn start(&mut self, ordinal: usize) {
-        let (mut command, data) = (self.pod(ordinal), self.path(&format!("{ordinal}/data")));
+        let mut command = self.pod(ordinal);
+        let data = self.path(&format!("{ordinal}/data"));
         command.envs(self.restore.iter().map(|archive| ("QUORATE_POD_RESTORE_FROM", archive)));
         command.envs(self.variables.iter().copied());
         if self.product == Product::Etcd {

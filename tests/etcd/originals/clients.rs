@@ -21,7 +21,8 @@ pub fn assert_same_output(command: impl Fn() -> Command, marker: &str) {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let (go, ours) = (run_client(command(), Kind::Go), run_client(command(), Kind::Quorate));
+    let go = run_client(command(), Kind::Go);
+    let ours = run_client(command(), Kind::Quorate);
     assert!(go.contains(marker), "{go}");
     let difference = go.lines().zip(ours.lines()).find(|(go, ours)| go != ours);
     assert!(go == ours, "first difference: {difference:?}\nGo etcd:\n{go}\nQuorate:\n{ours}");

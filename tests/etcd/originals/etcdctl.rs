@@ -346,7 +346,8 @@ fn elections(program: &Path, side: &Side) -> CommandOutput {
     let first = first.stop(side);
     assert!(second.wait_for("two", 1), "second candidate was not elected");
     assert!(observer.wait_for("two", 1), "observer missed the second leader");
-    let (second, observer) = (second.stop(side), observer.stop(side));
+    let second = second.stop(side);
+    let observer = observer.stop(side);
     CommandOutput { code: None, stdout: format!("{first}\n{second}\n{observer}"), stderr: String::new() }
 }
 
@@ -365,7 +366,8 @@ fn raw_grpc_responses_match_go_etcd() {
 #[test]
 fn member_list_matches_in_every_format() {
     let (Some(etcdctls), Some(_)) = (etcdctls(), peer("etcd-3.5.16/etcd")) else { return };
-    let (go, ours) = (Cluster::start(&[Kind::Go; 3]), Cluster::start(&[Kind::Quorate; 3]));
+    let go = Cluster::start(&[Kind::Go; 3]);
+    let ours = Cluster::start(&[Kind::Quorate; 3]);
     for (version, program) in &etcdctls {
         for format in ["simple", "table", "fields", "json"] {
             let list = |cluster: &Cluster| {
@@ -381,7 +383,8 @@ fn member_list_matches_in_every_format() {
                     .collect();
                 sorted(&mask(&etcdctl(program, &cluster.members[0].client, &["member", "list", "-w", format], ""), &names))
             };
-            let (expected, got) = (list(&go), list(&ours));
+            let expected = list(&go);
+            let got = list(&ours);
             assert!(expected == got, "etcdctl {version} member list -w {format}\n=== Go etcd: {expected}\n=== Quorate: {got}");
         }
     }

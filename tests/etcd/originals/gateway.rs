@@ -162,7 +162,8 @@ fn a_certificate_authenticates_a_user_only_over_grpc() {
     pki.issue("member", "member", MEMBER, "365");
     pki.issue("root", "root", CLIENT, "365");
     let ports = free_ports(2);
-    let (url, peer) = (format!("https://127.0.0.1:{}", ports[0]), format!("http://127.0.0.1:{}", ports[1]));
+    let url = format!("https://127.0.0.1:{}", ports[0]);
+    let peer = format!("http://127.0.0.1:{}", ports[1]);
     let addresses = Addresses { listen_client: url.clone(), listen_peer: peer.clone(), client: url.clone(), peer };
     let mut cluster = Cluster::assemble(&[Kind::Quorate], &[addresses], &["--client-cert-auth", "--host-whitelist=other"], &[]);
     for (flag, file) in [("--cert-file", "member.crt"), ("--key-file", "member.key"), ("--trusted-ca-file", "ca.crt")] {

@@ -43,7 +43,8 @@ impl Client {
     /// Adds a Quorate learner without starting it. Returns its id.
     fn add_learner(&self, cluster: &mut Cluster) -> String {
         let index = cluster.joiner(Kind::Quorate);
-        let (first, learner) = (&cluster.members[0], &cluster.members[index]);
+        let first = &cluster.members[0];
+        let learner = &cluster.members[index];
         let added = self.run(first, &format!("member add {} --learner --peer-urls={} -w json", learner.name, learner.peer));
         let initial = format!("{}={},{}={}", first.name, first.peer, learner.name, learner.peer);
         cluster.members[index].set_flag("--initial-cluster", Some(Path::new(&initial)));

@@ -16,7 +16,8 @@ async fn collect_responses(kind: Kind) -> (TxnResponse, DeleteRangeResponse) {
     let cluster = Cluster::start(&[kind]);
     let mut kv = KvClient::new(connect(&cluster.members[0]).await).max_decoding_message_size(usize::MAX);
     let put = |number: usize, bytes: usize| {
-        let (key, value) = (format!("k/{:03}", number * 7 % 120).into(), vec![number as u8; bytes].into());
+        let key = format!("k/{:03}", number * 7 % 120).into();
+        let value = vec![number as u8; bytes].into();
         Op::RequestPut(PutRequest { key, value, prev_kv: true, ..PutRequest::default() })
     };
     for first in (0..120).step_by(10) {
@@ -49,7 +50,8 @@ async fn large_write_responses_match_go_etcd() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let (ours, theirs) = (collect_responses(Kind::Quorate).await, collect_responses(Kind::Go).await);
+    let ours = collect_responses(Kind::Quorate).await;
+    let theirs = collect_responses(Kind::Go).await;
     assert_eq!((ours.0.responses.len(), ours.1.prev_kvs.len()), (9, 100));
     for (step, (ours, theirs)) in ours.0.responses.iter().zip(&theirs.0.responses).enumerate() {
         assert!(ours == theirs, "step {step} differs");

@@ -48,7 +48,8 @@ fn describe<T: Debug>(response: Result<Response<T>, Status>, header: impl Fn(&mu
 /// Waits until `count` clients hold or wait for `name`.
 async fn wait_for_contenders(channel: &Channel, name: &str, count: i64) {
     let mut kv = KvClient::new(channel.clone());
-    let (key, range_end) = (format!("{name}/").into(), format!("{name}0").into());
+    let key = format!("{name}/").into();
+    let range_end = format!("{name}0").into();
     let request = RangeRequest { key, range_end, count_only: true, ..Default::default() };
     let started = Instant::now();
     while kv.range(request.clone()).await.expect("range succeeds").into_inner().count != count {

@@ -50,7 +50,8 @@ fn physical_compaction_returns_after_freeing_space() {
 fn quota_rejects_puts_until_compaction() {
     let Some(ctl) = peer("etcdctl-3.5.16/etcdctl") else { return };
     let cluster = Cluster::start_with(&[Kind::Quorate; 3], &["--quota-backend-bytes=300000"], &[]);
-    let (url, other) = (&cluster.members[0].client, &cluster.members[1].client);
+    let url = &cluster.members[0].client;
+    let other = &cluster.members[1].client;
     let put = |url: &str| etcdctl(&ctl, url, &["put", "key", &"x".repeat(20_000)], "");
     let rejected = (0..100).map(|_| put(url)).find(|output| output.code != Some(0)).expect("a put exceeds the quota");
     assert!(rejected.stderr.contains("etcdserver: mvcc: database space exceeded"), "{rejected}");
@@ -102,7 +103,9 @@ fn hash_kv(url: &str, revision: i64) -> String {
     .expect("send request");
     // Go etcd takes 5 s to close a peer connection, so use Content-Length instead of reading to EOF.
     let mut reader = BufReader::new(stream);
-    let (mut status, mut line, mut length) = (String::new(), String::new(), 0);
+    let mut status = String::new();
+    let mut line = String::new();
+    let mut length = 0;
     reader.read_line(&mut status).expect("read status line");
     while reader.read_line(&mut line).expect("read header") > 2 {
         if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
@@ -226,7 +229,8 @@ fn backend_hash_matches_go_etcd() {
 fn serve_wrong_hashes(listener: &TcpListener) {
     for stream in listener.incoming().flatten() {
         let mut reader = BufReader::new(stream);
-        let (mut request_line, mut length) = (String::new(), 0);
+        let mut request_line = String::new();
+        let mut length = 0;
         if reader.read_line(&mut request_line).is_err() {
             continue;
         }

@@ -17,7 +17,8 @@ impl MixedCluster {
             self.cluster.members.iter().filter(|member| member.is_running()).map(|member| member.client.clone()).collect();
         for (i, endpoint) in running.iter().enumerate() {
             self.written += 1;
-            let (key, value) = (format!("key-{}", self.written % 7), format!("value-{}", self.written));
+            let key = format!("key-{}", self.written % 7);
+            let value = format!("value-{}", self.written);
             let put = etcdctl(&self.etcdctl, endpoint, &["put", &key, &value], "");
             assert_eq!(put.stdout, "OK\n", "through {endpoint}: {put}");
             let got = etcdctl(&self.etcdctl, &running[(i + 1) % running.len()], &["get", &key, "--print-value-only"], "");

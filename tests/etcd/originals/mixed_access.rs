@@ -67,7 +67,8 @@ fn mixed_cluster_agrees_on_users_and_permissions() {
     check_inverted_ranges(&fixture);
     // A token issued by either implementation is valid on the other.
     for index in [0, 1] {
-        let (issuer, verifier) = (&fixture.cluster.members[index], &fixture.cluster.members[1 - index]);
+        let issuer = &fixture.cluster.members[index];
+        let verifier = &fixture.cluster.members[1 - index];
         let token = token(issuer, "alice");
         let response = count_with_token(verifier, &token);
         assert_eq!(response, Ok(1), "token issued by {:?}, used on {:?}", issuer.kind, verifier.kind);

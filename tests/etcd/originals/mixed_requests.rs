@@ -167,7 +167,9 @@ fn random_requests_keep_mixed_cluster_consistent() {
     let cluster = Cluster::start(&[Kind::Quorate, Kind::Go, Kind::Go]);
     runtime().block_on(async {
         let mut client = Client::connect(&cluster.members[0]).await;
-        let (mut revision, mut succeeded, mut rejected) = (1, 0, 0);
+        let mut revision = 1;
+        let mut succeeded = 0;
+        let mut rejected = 0;
         for step in 0..1500 {
             let (description, outcome) = match rng.below(40) {
                 0 => {
@@ -176,7 +178,8 @@ fn random_requests_keep_mixed_cluster_consistent() {
                     (format!("a compaction at {compact_revision}"), client.compact(compact_revision).await)
                 }
                 1 => {
-                    let (id, ttl) = (1 + rng.below(4) as i64, 600);
+                    let id = 1 + rng.below(4) as i64;
+                    let ttl = 600;
                     let granted = client.leases.lease_grant(LeaseGrantRequest { id, ttl }).await;
                     (format!("granting lease {id}"), granted.map(drop))
                 }

@@ -45,7 +45,8 @@ impl Deployment {
         let dir = self.dir.path().join(name);
         fs::create_dir(&dir).expect("create directory");
         let ports = free_ports(2);
-        let (api, port) = (format!("127.0.0.1:{}", ports[0]), ports[1]);
+        let api = format!("127.0.0.1:{}", ports[0]);
+        let port = ports[1];
         let settings = format!(
             "scope: shop\n\
              name: {name}\n\
@@ -148,7 +149,8 @@ impl Drop for Node<'_> {
 #[test]
 fn patroni_fails_over_when_primary_dies() {
     let (Some(patroni), Some(postgresql)) = (peer("patroni"), peer("postgresql-15")) else { return };
-    let (pki, other_pki) = (Pki::new("authority", ECDSA), Pki::new("authority", ECDSA));
+    let pki = Pki::new("authority", ECDSA);
+    let other_pki = Pki::new("authority", ECDSA);
     pki.issue("member", "member", MEMBER, "365");
     let ca_file = pki.path("ca.crt");
     let ports = free_ports(2);

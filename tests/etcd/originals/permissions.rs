@@ -215,7 +215,9 @@ fn permissions_are_enforced_and_match_go_etcd() {
     let mut rng = RequestRng(seed);
     let clusters = [Kind::Go, Kind::Quorate].map(|kind| Cluster::start_with(&[kind], &["--bcrypt-cost=4"], &[]));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
-    let (mut allowed, mut denied_count, mut strict_only) = (0, 0, 0);
+    let mut allowed = 0;
+    let mut denied_count = 0;
+    let mut strict_only = 0;
     runtime.block_on(async {
         let mut sides = Vec::new();
         for cluster in &clusters {
@@ -231,7 +233,8 @@ fn permissions_are_enforced_and_match_go_etcd() {
                 // Keep start keys unique: which duplicate a later grant replaces depends on the Go etcd version.
                 let mut grants: BTreeMap<Vec<u8>, Permission> = BTreeMap::new();
                 for _ in 0..=rng.below(4) {
-                    let (key, range_end) = (rng.key(), rng.range_end());
+                    let key = rng.key();
+                    let range_end = rng.range_end();
                     let kind = [Type::Read, Type::Write, Type::Readwrite][rng.below(3) as usize];
                     if span(&key, &range_end).is_some() {
                         grants.insert(key.to_vec(), Permission { perm_type: kind.into(), key, range_end });

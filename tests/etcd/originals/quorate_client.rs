@@ -103,8 +103,8 @@ fn lease_and_watch_output_matches_etcdctl() {
             assert_eq!(client.json(&command), client.etcdctl(&command), "{kind:?}: {command}");
         }
         // The TTL may decrease between the two calls.
-        let (mut ours, theirs) =
-            (client.json(&format!("lease ttl {id} --keys")), client.etcdctl(&format!("lease timetolive {id} --keys")));
+        let mut ours = client.json(&format!("lease ttl {id} --keys"));
+        let theirs = client.etcdctl(&format!("lease timetolive {id} --keys"));
         assert!(ours["ttl"].as_i64() > Some(590), "{kind:?}: {ours}");
         ours["ttl"] = theirs["ttl"].clone();
         assert_eq!(ours, theirs, "{kind:?}");
@@ -247,8 +247,8 @@ fn bench_measures_running_cluster_and_cleans_up() {
         );
         let lists = measure("lists --megabytes 1 --lists 2 --clients 4 --total 100");
         // The puts repeat for 8 s, concurrently with the lists.
-        let (puts, seconds) =
-            (lists["beside"]["requests"].as_u64().expect("request count is reported"), lists["beside"]["seconds"].as_f64());
+        let puts = lists["beside"]["requests"].as_u64().expect("request count is reported");
+        let seconds = lists["beside"]["seconds"].as_f64();
         assert!(lists["without"]["requests"] == 100 && puts % 100 == 0 && seconds >= Some(8.0), "{kind:?}: {lists}");
         assert!(lists["beside"]["failed"] == 0 && lists["listed_mb_per_second"].as_f64() > Some(0.0), "{kind:?}: {lists}");
         let leases = measure("lease --leases 20 --total 100 --clients 4");

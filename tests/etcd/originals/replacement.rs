@@ -15,7 +15,8 @@ fn replace(program: &Path, cluster: &mut Cluster, old: usize, kind: Kind, writer
     let endpoints = running(cluster);
     let old_id = format!("{:x}", cluster.members[old].status().expect("member reports status").id);
     let new = cluster.joiner(kind);
-    let (name, url) = (cluster.members[new].name.clone(), format!("--peer-urls={}", cluster.members[new].peer));
+    let name = cluster.members[new].name.clone();
+    let url = format!("--peer-urls={}", cluster.members[new].peer);
     let mut stdout = String::new();
     wait("`member add` to succeed", || {
         let added = etcdctl(program, &endpoints, &["member", "add", &name, &url], "");

@@ -83,7 +83,8 @@ fn restore_flags(member: &Member) -> Vec<String> {
 /// Adds a member through `leader`, starts it, and returns its index.
 fn join(go: &GoTools, cluster: &mut Cluster, leader: usize, kind: Kind) -> usize {
     let joiner = cluster.joiner(kind);
-    let (name, peer) = (cluster.members[joiner].name.clone(), cluster.members[joiner].peer.clone());
+    let name = cluster.members[joiner].name.clone();
+    let peer = cluster.members[joiner].peer.clone();
     let mut stdout = String::new();
     wait("`member add` to succeed", || {
         let line = ["member", "add", &name, &format!("--peer-urls={peer}")];
@@ -119,7 +120,8 @@ fn go_etcd_restores_quorate_snapshot() {
     let old = Cluster::start(&[Kind::Quorate; 3]);
     let member = &old.members[1];
     populate(&go, member);
-    let (expected, hash) = (go.visible_state(member), go.hash_kv(member));
+    let expected = go.visible_state(member);
+    let hash = go.hash_kv(member);
     let dir = tempfile::tempdir().expect("create temp dir");
     let file = dir.path().join("backup.db");
     let file = file.to_str().expect("UTF-8 path");
@@ -184,7 +186,8 @@ fn quorate_restores_go_snapshot() {
     let mut old = Cluster::start(&[Kind::Go]);
     let member = &old.members[0];
     populate(&go, member);
-    let (expected, hash) = (go.visible_state(member), go.hash_kv(member));
+    let expected = go.visible_state(member);
+    let hash = go.hash_kv(member);
     let dir = tempfile::tempdir().expect("create temp dir");
     let file = dir.path().join("backup.db");
     let file = file.to_str().expect("UTF-8 path");
@@ -348,7 +351,8 @@ fn each_implementation_catches_up_from_the_others_snapshot() {
     run(&go.etcdutl, &["snapshot", "restore", &file], &restore_flags(&cluster.members[0]));
     cluster.members[0].spawn();
     cluster.wait_healthy();
-    let (expected, hash) = (go.visible_state(&cluster.members[0]), go.hash_kv(&cluster.members[0]));
+    let expected = go.visible_state(&cluster.members[0]);
+    let hash = go.hash_kv(&cluster.members[0]);
     for (leader, kind) in [(0, Kind::Quorate), (1, Kind::Go)] {
         let joiner = join(&go, &mut cluster, leader, kind);
         let member = &cluster.members[joiner];

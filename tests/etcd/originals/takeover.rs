@@ -35,7 +35,8 @@ impl Client {
     fn visible_state(&self, member: &Member) -> Vec<Value> {
         let mut leases = self.json(member, "lease list")["leases"].clone();
         leases.as_array_mut().into_iter().for_each(|leases| leases.sort_by_key(Value::to_string));
-        let (keys, members) = (self.json(member, "get --from-key a"), self.json(member, "member list"));
+        let keys = self.json(member, "get --from-key a");
+        let members = self.json(member, "member list");
         let hash = self.json(member, "endpoint hashkv")[0]["HashKV"]["hash"].clone();
         let cluster = members["header"]["cluster_id"].clone();
         let auth = [("user get alice", "roles"), ("role get reader", "perm")].map(|(line, field)| {
@@ -120,7 +121,8 @@ fn rolling_migration_and_rollback_lose_no_writes() {
     let _keep_alive = BackgroundEtcdctl::start(&client.0, &all, &["lease", "keep-alive", &lease]);
     let writer = Writer::start(client.0.clone(), all);
     // The first member makes one extra round trip.
-    let (quorate, go) = (Kind::Quorate, Kind::Go);
+    let quorate = Kind::Quorate;
+    let go = Kind::Go;
     let migrations = [(quorate, 0), (quorate, 1), (quorate, 2), (go, 0), (quorate, 0), (go, 0), (go, 1), (go, 2)];
     for (kind, index) in migrations {
         let expected = client.visible_state(&cluster.members[index]);

@@ -57,8 +57,11 @@ fn kubeadm_setup_requires_client_certificates() {
     let ports = free_ports(9);
     let addresses: Vec<Addresses> = (0..3)
         .map(|i| {
-            let (ip, client, peer) = (format!("127.0.0.{}", i + 2), ports[3 * i], ports[3 * i + 1]);
-            let (client_url, peer) = (format!("https://{ip}:{client}"), format!("https://{ip}:{peer}"));
+            let ip = format!("127.0.0.{}", i + 2);
+            let client = ports[3 * i];
+            let peer = ports[3 * i + 1];
+            let client_url = format!("https://{ip}:{client}");
+            let peer = format!("https://{ip}:{peer}");
             let listen_client = format!("https://127.0.0.1:{client},{client_url}");
             Addresses { listen_client, listen_peer: peer.clone(), client: client_url, peer }
         })
@@ -131,7 +134,8 @@ fn kubeadm_setup_requires_client_certificates() {
 #[test]
 fn mixed_tls_cluster_accepts_same_certificates() {
     let (Some(_), Some(program)) = (peer("etcd-3.5.16/etcd"), peer("etcdctl-3.5.16/etcdctl")) else { return };
-    let (pki, other_pki) = (Pki::new("authority", ECDSA), Pki::new("authority", ECDSA));
+    let pki = Pki::new("authority", ECDSA);
+    let other_pki = Pki::new("authority", ECDSA);
     pki.issue("member", "member", MEMBER, "365");
     pki.issue("expired", "client", CLIENT, "0");
     for (name, extensions) in [
@@ -150,7 +154,8 @@ fn mixed_tls_cluster_accepts_same_certificates() {
     let addresses: Vec<Addresses> = ports
         .chunks(2)
         .map(|ports| {
-            let (client, peer) = (url(ports[0]), url(ports[1]));
+            let client = url(ports[0]);
+            let peer = url(ports[1]);
             Addresses { listen_client: client.clone(), listen_peer: peer.clone(), client, peer }
         })
         .collect();

@@ -52,7 +52,8 @@ fn restored_cluster_keeps_its_version_until_root_upgrades_it() {
     }
     member.kill();
     std::fs::remove_dir_all(member.data_dir()).unwrap();
-    let (dir, url) = (member.data_dir().display().to_string(), &member.peer);
+    let dir = member.data_dir().display().to_string();
+    let url = &member.peer;
     let target = format!("--name=m1 --data-dir={dir} --initial-cluster=m1={url} --initial-advertise-peer-urls={url}");
     quorate(&format!("snapshot restore {file} {target}")).unwrap();
     restart_as(member, Kind::Quorate);

@@ -29,7 +29,9 @@ async fn watch_after_compaction(kind: Kind) -> Vec<WatchResponse> {
     }
     for response in &mut responses {
         let header = response.header.as_mut().expect("response has a header");
-        (header.cluster_id, header.member_id, header.raft_term) = (0, 0, 0);
+        header.cluster_id = 0;
+        header.member_id = 0;
+        header.raft_term = 0;
     }
     responses
 }
@@ -39,7 +41,8 @@ async fn compacted_watch_responses_match_go_etcd() {
     if peer("etcd-3.5.16/etcd").is_none() {
         return;
     }
-    let (ours, theirs) = (watch_after_compaction(Kind::Quorate).await, watch_after_compaction(Kind::Go).await);
+    let ours = watch_after_compaction(Kind::Quorate).await;
+    let theirs = watch_after_compaction(Kind::Go).await;
     assert_eq!(ours, theirs);
     assert_eq!((ours[0].canceled, ours[0].compact_revision), (true, 4));
 }

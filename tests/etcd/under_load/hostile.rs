@@ -203,7 +203,8 @@ fn undecodable_entries_are_not_appended() {
 fn malformed_peer_streams_are_closed() {
     let harness = Harness::open();
     let stopped = harness.follower();
-    let (cluster, view) = (harness.cluster_id(), harness.view(stopped));
+    let cluster = harness.cluster_id();
+    let view = harness.view(stopped);
     harness.stop(stopped);
     let served = forgery::serve_streams(&harness.member(stopped).peer, cluster, &view, Duration::from_secs(8));
     assert!(served > 20, "only {served} streams were opened");
@@ -267,8 +268,8 @@ fn unfinished_requests_use_bounded_memory() {
     harness.block_on(async {
         // Thousands of partially sent requests, some of them large.
         let mut client = clients::connect(&url).await;
-        let (small, large) =
-            (Bytes::from(vec![0, 0, 0, 1, 0, 10]), [&[0][..], &1_500_000_u32.to_be_bytes(), &vec![0; 900_000]].concat().into());
+        let small = Bytes::from(vec![0, 0, 0, 1, 0, 10]);
+        let large = [&[0][..], &1_500_000_u32.to_be_bytes(), &vec![0; 900_000]].concat().into();
         let mut in_flight = Vec::new();
         for n in 0..5000 {
             let body = clients::stalled_body(if n % 10 == 0 { &large } else { &small });
@@ -307,7 +308,8 @@ fn unread_responses_use_bounded_memory() {
     let mut held = harness.block_on(async {
         let mut kv = KvClient::new(harness::connect(&url).await.expect("connect to member"));
         for n in 0..80 {
-            let (key, value) = (format!("large/{n:02}").into(), vec![b'v'; 100 << 10].into());
+            let key = format!("large/{n:02}").into();
+            let value = vec![b'v'; 100 << 10].into();
             kv.put(PutRequest { key, value, ..PutRequest::default() }).await.expect("put succeeds");
         }
         // Request about 8 MB per call, concurrently on a few connections, and never read the bodies.

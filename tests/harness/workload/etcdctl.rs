@@ -157,7 +157,8 @@ impl Lock {
     fn hand_over(&mut self, etcdctl: &Etcdctl, traffic: &Traffic, recovery: &mut Recovery) {
         // etcdctl learns of an expiry late, so a client counts as a holder only up to a read that still finds its key.
         let confirm = |client: &Client, start: u64| {
-            let (key, end) = (client.process.stdout().lines().next()?.to_owned(), traffic.now());
+            let key = client.process.stdout().lines().next()?.to_owned();
+            let end = traffic.now();
             keys(etcdctl, None, &self.name).contains(&key).then(|| Hold { lock: self.name.clone(), start, end })
         };
         let rival_hold = confirm(&self.rival, traffic.now());

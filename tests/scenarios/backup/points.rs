@@ -38,7 +38,8 @@ fn second_restore_to_an_earlier_point_reuses_no_version(product: Product) {
 /// Replaces the only member's data, with the command that `quorate backup restore` prints.
 fn restore_as_printed(cluster: &mut Cluster, version: u64) {
     cluster.stop(&[0]);
-    let (product, data_dir) = (cluster.product, cluster.members.dir(0));
+    let product = cluster.product;
+    let data_dir = cluster.members.dir(0);
     fs::remove_dir_all(&data_dir).unwrap();
 
     let dir = tempfile::tempdir().unwrap();

@@ -32,7 +32,8 @@ fn procedure_recovers_one_namespace() {
         let mut client = cluster.client(0, TIMEOUT);
         [&SHOP[..], &SPECS, &OTHERS].concat().into_iter().for_each(|key| assert!(client.put(key, b"object".to_vec())));
         let point = archived_point(&cluster);
-        let (url, variables) = (&cluster.archive.as_ref().unwrap().url, format!("ETCDCTL_ENDPOINTS={}", cluster.addresses[0]));
+        let url = &cluster.archive.as_ref().unwrap().url;
+        let variables = format!("ETCDCTL_ENDPOINTS={}", cluster.addresses[0]);
 
         for (namespace, keys) in [("shop", &SHOP[..]), ("specs", &SPECS)] {
             cluster.run(0, "del --prefix /registry/");

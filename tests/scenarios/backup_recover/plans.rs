@@ -58,7 +58,9 @@ fn plan_names_every_selected_key(product: Product) {
 
 fn printed_command_quotes_names_and_omits_passwords(product: Product) {
     single(product).run(|cluster| {
-        let (parent, wanted, unwanted) = ("/it's $HOME;", "/it's $HOME;/a", "/it's $HOME;/* b");
+        let parent = "/it's $HOME;";
+        let wanted = "/it's $HOME;/a";
+        let unwanted = "/it's $HOME;/* b";
         let mut client = cluster.client(0, TIMEOUT);
         [parent, wanted, unwanted].into_iter().for_each(|key| assert!(client.put(key, b"old".to_vec())));
         let point = archived_point(&cluster);
@@ -103,7 +105,8 @@ fn etcd_printed_command_stays_on_its_timeline() {
     single(Product::Etcd).run(|mut cluster| {
         archived_point(&cluster);
         let shell = Shell::open("");
-        let (data, copy) = (cluster.members.dir(0).display().to_string(), shell.path("copy").display().to_string());
+        let data = cluster.members.dir(0).display().to_string();
+        let copy = shell.path("copy").display().to_string();
         cluster.stop(&[0]);
         execute(&shell, &format!("cp -a {data} {copy}")).unwrap();
         cluster.start_all();

@@ -150,7 +150,9 @@ impl Trial {
 
     /// Checks the contents of every member that serves in time.
     fn check_members(&mut self) -> Result<(), Failure> {
-        let (start, mut pending, mut stopped) = (Instant::now(), vec![0, 1, 2], Vec::new());
+        let start = Instant::now();
+        let mut pending = vec![0, 1, 2];
+        let mut stopped = Vec::new();
         while !pending.is_empty() && stopped.len() < 2 && start.elapsed() < RECOVERY_TIMEOUT {
             let member = pending.remove(0);
             if self.cluster.members.has_exited(member) {

@@ -102,7 +102,8 @@ pub fn assert_leader_loss_causes(causes: &[Cause], leader: &str, dirs: &[PathBuf
         found = last_leader_loss(leader, dirs);
         found.is_some()
     });
-    let (mut explanation, started) = (found.expect("leader change is reported"), Instant::now());
+    let mut explanation = found.expect("leader change is reported");
+    let started = Instant::now();
     wait("all journals to be written", || {
         explanation = last_leader_loss(leader, dirs).expect("leader change is reported");
         let (_, reported) = reported(&explanation);

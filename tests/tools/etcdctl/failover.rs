@@ -57,7 +57,8 @@ fn write_without_a_response_is_not_repeated() {
 #[test]
 fn watch_and_keep_alive_leave_a_hung_member() {
     let cluster = Cluster::start(&[Kind::Quorate; 3]);
-    let (mut endpoints, follower) = (cluster.endpoints(), (cluster.leader() + 1) % 3);
+    let mut endpoints = cluster.endpoints();
+    let follower = (cluster.leader() + 1) % 3;
     endpoints.rotate_left(follower);
     let shell = Shell::new(&endpoints);
     let watch = shell.spawn("etcdctl watch a --rev 1 --keepalive-timeout 1s");

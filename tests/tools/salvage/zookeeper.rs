@@ -130,7 +130,8 @@ fn salvaged_directory_does_not_join_an_ensemble() {
     let source = stopped_server([create("/a", "first")]);
     salvage(&source.servers[0].dir, &[], 0);
     let mut ensemble = Ensemble::prepare(&[Kind::Quorate; 3], &Setup::default());
-    let (server, output) = (&mut ensemble.servers[0], output_of(&source.servers[0].dir));
+    let server = &mut ensemble.servers[0];
+    let output = output_of(&source.servers[0].dir);
     fs::rename(server.dir.join("myid"), output.join("myid")).unwrap();
     fs::rename(output, &server.dir).unwrap();
     server.spawn();

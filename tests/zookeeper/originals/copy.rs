@@ -37,7 +37,8 @@ fn copies_complete_tree() {
     }
     for [from, to] in [[Kind::Java380, Kind::Quorate], [Kind::Quorate, Kind::Java393]] {
         let [source, target] = [from, to].map(|kind| Ensemble::start(&[kind]));
-        let (from, to) = (source.hosts(), format!("{}/moved/here", target.hosts()));
+        let from = source.hosts();
+        let to = format!("{}/moved/here", target.hosts());
         run_python("copied.py", &["fill", &from]);
         stdout(&zk(&from, &["create", "/container", "--container"]));
         stdout(&zk(&from, &["create", "/container/child", "x"]));
@@ -98,7 +99,8 @@ fn follow_copies_concurrent_changes() {
 #[test]
 fn overwrite_and_delete_require_flags() {
     let [source, target] = [Kind::Quorate; 2].map(|kind| Ensemble::start(&[kind]));
-    let (from, to) = (source.hosts(), target.hosts());
+    let from = source.hosts();
+    let to = target.hosts();
     for (hosts, path, data) in
         [(&from, "/a", "1"), (&from, "/a/b", "2"), (&to, "/a", "other"), (&to, "/a/old", "3"), (&to, "/a/old/x", "4")]
     {
@@ -142,7 +144,8 @@ fn overwrite_and_delete_require_flags() {
 #[test]
 fn delete_keeps_ephemeral_descendants() {
     let [source, target] = [Kind::Quorate; 2].map(|kind| Ensemble::start(&[kind]));
-    let (from, to) = (source.hosts(), target.hosts());
+    let from = source.hosts();
+    let to = target.hosts();
     for path in ["/app/locks", "/app/lock"] {
         stdout(&zk(&to, &["create", "-p", path]));
     }
@@ -161,7 +164,8 @@ fn oversized_node_is_reported() {
     let source = Ensemble::start(&[Kind::Quorate]);
     let environment = [("JVMFLAGS", "-Djute.maxbuffer=20000 -Dzookeeper.extendedTypesEnabled=false")];
     let target = Ensemble::start_with(&[Kind::Quorate], &Setup { environment: &environment, ..Setup::default() });
-    let (from, to) = (source.hosts(), target.hosts());
+    let from = source.hosts();
+    let to = target.hosts();
     for (path, data) in [("/small", "x"), ("/large", &"x".repeat(30_000)), ("/small/also", "y")] {
         stdout(&zk(&from, &["create", path, data]));
     }

@@ -30,7 +30,8 @@ fn transcripts(kind: Kind, servers: usize) -> Vec<String> {
 
 /// Returns a line diff of two transcripts.
 pub fn differences(theirs: &str, ours: &str) -> String {
-    let (theirs, ours): (Vec<&str>, Vec<&str>) = (theirs.lines().collect(), ours.lines().collect());
+    let theirs: Vec<&str> = theirs.lines().collect();
+    let ours: Vec<&str> = ours.lines().collect();
     // `common[i][j]` is the length of the longest common subsequence of `theirs[i..]` and `ours[j..]`.
     let mut common = vec![vec![0_u32; ours.len() + 1]; theirs.len() + 1];
     for i in (0..theirs.len()).rev() {
@@ -39,10 +40,13 @@ pub fn differences(theirs: &str, ours: &str) -> String {
             common[i][j] = if theirs[i] == ours[j] { common[i + 1][j + 1] + 1 } else { skipped };
         }
     }
-    let (mut i, mut j, mut diff) = (0, 0, String::new());
+    let mut i = 0;
+    let mut j = 0;
+    let mut diff = String::new();
     while i < theirs.len() || j < ours.len() {
         if i < theirs.len() && j < ours.len() && theirs[i] == ours[j] {
-            (i, j) = (i + 1, j + 1);
+            i += 1;
+            j += 1;
         } else if j == ours.len() || i < theirs.len() && common[i + 1][j] >= common[i][j + 1] {
             diff.push_str(&format!("  Java     {}\n", theirs[i]));
             i += 1;
@@ -87,7 +91,8 @@ fn java_transcripts_are_deterministic() {
         return;
     }
     for servers in [1, 3] {
-        let (first, second) = (transcripts(Kind::Java393, servers), transcripts(Kind::Java393, servers));
+        let first = transcripts(Kind::Java393, servers);
+        let second = transcripts(Kind::Java393, servers);
         for ((topic, first), second) in topics(servers).iter().zip(&first).zip(&second) {
             assert!(first == second, "{topic} ({servers} servers):\n{}", differences(first, second));
         }

@@ -121,7 +121,8 @@ fn send_token(server: &Server, token: &[u8]) -> TcpStream {
         .write_all(&length_prefixed(&connect_request))
         .and_then(|()| client.read_exact(&mut [0; 41]))
         .expect("establish session");
-    let (xid, sasl) = (1_u32.to_be_bytes(), 102_u32.to_be_bytes());
+    let xid = 1_u32.to_be_bytes();
+    let sasl = 102_u32.to_be_bytes();
     client.write_all(&length_prefixed(&[&xid[..], &sasl, &length_prefixed(token)].concat())).expect("send SASL request");
     client
 }
@@ -130,7 +131,8 @@ fn send_token(server: &Server, token: &[u8]) -> TcpStream {
 fn oversized_and_abandoned_tokens_skip_worker_threads() {
     let Some(realm) = Realm::start(&[SERVICE], "1h") else { return };
     let ensemble = standalone(&realm, Kind::Quorate, &[]);
-    let (server, keytab) = (&ensemble.servers[0], realm.keytab(SERVICE));
+    let server = &ensemble.servers[0];
+    let keytab = realm.keytab(SERVICE);
     // A FIFO simulates a keytab on a stalled disk.
     let stall_keytab = || {
         fs::remove_file(&keytab).expect("remove keytab");
@@ -439,7 +441,8 @@ fn check_reports_a_keytab_that_can_accept_no_login() {
 #[test]
 fn status_probe_does_not_contact_the_kdc() {
     let Some(realm) = Realm::start(&[SERVICE], "1h") else { return };
-    let (port, script) = (crate::support::free_ports(1)[0], realm.file("zkServer.sh"));
+    let port = crate::support::free_ports(1)[0];
+    let script = realm.file("zkServer.sh");
     std::os::unix::fs::symlink(quorate_binary(), &script).unwrap();
     let config = realm.write("zoo.cfg", &format!("dataDir={}\nclientPort={port}\n{PROVIDER}", realm.file("")));
     let environment = realm.environment("server", &realm.section("Server", SERVICE));

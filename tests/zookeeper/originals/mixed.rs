@@ -205,7 +205,9 @@ fn observers_work_across_implementations() {
     if !peers() {
         return;
     }
-    let (q, new, old) = (Kind::Quorate, Kind::Java393, Kind::Java380);
+    let q = Kind::Quorate;
+    let new = Kind::Java393;
+    let old = Kind::Java380;
     for kinds in [&[new, new, old, q][..], &[q, q, q, new, old]] {
         let setup = Setup { observers: kinds.len() - 3, ..Setup::default() };
         let mut ensemble = Ensemble::start_with(kinds, &setup);

@@ -66,7 +66,8 @@ fn quorate_followers_serve_mixed_observers_with_tls_and_sasl() {
     if !peers() {
         return;
     }
-    let (pki, dir) = (tls::stores(), tempfile::tempdir().expect("create temp dir"));
+    let pki = tls::stores();
+    let dir = tempfile::tempdir().expect("create temp dir");
     let jaas = dir.path().join("jaas.conf");
     std::fs::write(&jaas, sasl::JAAS).expect("write jaas.conf");
     let flag = format!("-Djava.security.auth.login.config={}", jaas.display());
@@ -75,7 +76,8 @@ fn quorate_followers_serve_mixed_observers_with_tls_and_sasl() {
     settings.extend(["quorum.auth.enableSasl=true", "quorum.auth.learnerRequireSasl=true", "quorum.auth.serverRequireSasl=true"]);
     settings.extend(stores.iter().map(String::as_str));
     let setup = Setup { observers: 2, settings: &settings, environment: &[("JAVA_TOOL_OPTIONS", &flag), ("JVMFLAGS", &flag)] };
-    let (quorate, observers) = (Kind::Quorate, [3, 4]);
+    let quorate = Kind::Quorate;
+    let observers = [3, 4];
     let mut ensemble = Ensemble::prepare_masters(&[quorate, quorate, quorate, Kind::Java393, quorate], &setup, free_ports(1)[0]);
     // The Java observer does not trust its empty data directory, so it receives a snapshot.
     let mut lines: Vec<String> = ensemble.servers.iter().map(|server| server.line.clone()).collect();
@@ -108,7 +110,8 @@ fn quorate_observer_fails_over_between_java_followers() {
     if !peers() {
         return;
     }
-    let (quorate, observers) = (Kind::Quorate, [3]);
+    let quorate = Kind::Quorate;
+    let observers = [3];
     let setup = Setup { observers: 1, settings: &["reconfigEnabled=true"], ..Setup::default() };
     let mut ensemble = Ensemble::prepare_masters(&[Kind::Java380, Kind::Java393, quorate, quorate], &setup, free_ports(1)[0]);
     // The Quorate voter takes part in the first election and has the highest id, so it leads.
@@ -173,8 +176,11 @@ fn learner_handshake(host: &str, port: u16, kind: i32) -> Option<i32> {
 
 #[test]
 fn follower_retries_bind_and_accepts_observers_only_on_master_port() {
-    let (follower_info, observer_info, leader_info) = (11, 16, 17);
-    let (port, hosts) = (free_ports(1)[0], ["127.0.0.1", "127.0.0.2"]);
+    let follower_info = 11;
+    let observer_info = 16;
+    let leader_info = 17;
+    let port = free_ports(1)[0];
+    let hosts = ["127.0.0.1", "127.0.0.2"];
     let mut ensemble = Ensemble::prepare_masters(&[Kind::Quorate; 3], &Setup { observers: 1, ..Setup::default() }, port);
     let port_holders = hosts.map(|host| TcpListener::bind((host, port)).expect("bind listener"));
     ensemble.servers[..2].iter_mut().for_each(Server::spawn);

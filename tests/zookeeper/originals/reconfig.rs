@@ -67,7 +67,9 @@ fn reconfig_migrates_java_to_quorate_and_back() {
     if !peers() {
         return;
     }
-    let (ours, new, old) = (Kind::Quorate, Kind::Java393, Kind::Java380);
+    let ours = Kind::Quorate;
+    let new = Kind::Java393;
+    let old = Kind::Java380;
     let kinds = [new, old, new, ours, ours, ours, ours, ours, old, new, new];
     let mut ensemble = Ensemble::prepare(&kinds, &Setup { settings: SETTINGS, ..Setup::default() });
     let lines = lines(&ensemble, &[1, 2, 3]);

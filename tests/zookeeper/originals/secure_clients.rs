@@ -68,7 +68,8 @@ fn assert_output(command: &mut Command, code: i32, expected: &str) {
 #[test]
 fn zkcli_reads_every_source_and_never_falls_back_silently() {
     with_sasl(&[Kind::Quorate], &["allowSaslFailedClients=true"], |ensemble, _| {
-        let (home, server) = (Installation::new(), ensemble.hosts());
+        let home = Installation::new();
+        let server = ensemble.hosts();
         for variable in ["CLIENT_JVMFLAGS", "JVMFLAGS", "JAVA_TOOL_OPTIONS"] {
             assert_output(home.zk_cli(&server, "", "whoami").env(variable, format!("-D{JAAS}=jaas")), 0, "sasl: boss");
         }
@@ -126,7 +127,8 @@ fn clients_use_key_stores_and_digest() {
     if !peers() {
         return;
     }
-    let (pki, home) = (stores(), Installation::new());
+    let pki = stores();
+    let home = Installation::new();
     home.write("tls", &format!("zookeeper.client.secure=true\n{}", store_settings(&pki, "zookeeper.ssl.").join("\n")));
     for kind in KINDS {
         let port = free_ports(1)[0];
@@ -164,15 +166,18 @@ fn clients_use_key_stores_and_digest() {
 
 #[test]
 fn side_of_copy_inherits_shared_tls() {
-    let (home, port) = (Installation::new(), free_ports(1)[0]);
+    let home = Installation::new();
+    let port = free_ports(1)[0];
     let (pki, settings) = secure_client_port(port);
     let [ca, identity] = ["ca.pem", "server.pem"].map(|name| pki.path(name).display().to_string());
     let stores = format!("zookeeper.ssl.trustStore.location={ca}\nzookeeper.ssl.keyStore.location={identity}");
     home.write("tls", &format!("zookeeper.client.secure=true\n{stores}"));
     with_sasl(&[Kind::Quorate], &[&settings], |ensemble, _| {
-        let (plain, secure) = (ensemble.hosts(), format!("127.0.0.1:{port}"));
+        let plain = ensemble.hosts();
+        let secure = format!("127.0.0.1:{port}");
         assert_output(&mut home.zk(&format!("create /from --servers {plain}")), 0, "/from");
-        let (file, options) = ("--client-configuration tls", format!("--cacert {ca} --cert {identity} --key {identity}"));
+        let file = "--client-configuration tls";
+        let options = format!("--cacert {ca} --cert {identity} --key {identity}");
         for (shared, own, target) in [
             (file, format!("{JAAS}=jaas").as_str(), &secure),
             (file, stores.as_str(), &secure),

@@ -35,7 +35,9 @@ fn local_sessions_are_the_same_on_all_servers() {
     if !peers() {
         return;
     }
-    let (java, older, ours) = (Kind::Java393, Kind::Java380, Kind::Quorate);
+    let java = Kind::Java393;
+    let older = Kind::Java380;
+    let ours = Kind::Quorate;
     for (kinds, upgrading) in [([java, older, ours], true), ([ours, older, java], true), ([java, ours, older], false)] {
         let upgrades = format!("localSessionsUpgradingEnabled={upgrading}");
         let settings = ["localSessionsEnabled=true", &upgrades];

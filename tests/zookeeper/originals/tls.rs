@@ -66,20 +66,23 @@ async fn revoked_client_and_server_certificates_are_rejected() {
     let pki = stores();
     pki.issue("mallory", "mallory", CLIENT, "30");
     pki.revoke("mallory");
-    let (port, crl) = (free_ports(1)[0], pki.path("revoked.pem"));
+    let port = free_ports(1)[0];
+    let crl = pki.path("revoked.pem");
     let mut settings = store_settings(&pki, "ssl.");
     settings.extend([format!("secureClientPort={port}"), "secureClientPortAddress=127.0.0.1".to_owned()]);
     settings.extend(["ssl.crl=true".to_owned(), format!("quorate.ssl.crl.file={}", crl.display())]);
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
     let _server = Ensemble::start_with(&[Kind::Quorate], &Setup { settings: &settings, ..Setup::default() });
-    let (address, dir) = (format!("127.0.0.1:{port}"), pki.path("").display().to_string());
+    let address = format!("127.0.0.1:{port}");
+    let dir = pki.path("").display().to_string();
     let try_clients = || run_python("revoked.py", &[&address, &dir, "client", "mallory"]);
     assert_eq!(try_clients(), "client is let in\nmallory is refused\n");
 
     // The CRL is reloaded, and can also be checked on outgoing connections.
     let connect = async |check_server_revocation| {
         let identity = CertificateAndKeyPaths { certificate: pki.path("mallory.crt"), key: pki.path("mallory.key") };
-        let (ca_file, crl_file) = (Some(pki.path("ca.crt")), Some(crl.clone()));
+        let ca_file = Some(pki.path("ca.crt"));
+        let crl_file = Some(crl.clone());
         let settings = Settings { identity: Some(identity), ca_file, crl_file, check_server_revocation, ..Settings::default() };
         let socket = TcpStream::connect(&address).await.expect("connect to secure port");
         Connector::new(settings, None).expect("load TLS files").connect(socket, "127.0.0.1").await.map(drop)

@@ -16,7 +16,8 @@ fn reconfig_opens_the_secure_port_and_closes_the_plaintext_one_for_good() {
     let mut ensemble = start(&stores.join("\n"));
     let index = (ensemble.leader() + 1) % 3;
     let other = (index + 1) % 3;
-    let (line, plaintext) = (ensemble.servers[index].line.clone(), ensemble.servers[index].client);
+    let line = ensemble.servers[index].line.clone();
+    let plaintext = ensemble.servers[index].client;
     let add = |ensemble: &Ensemble, clients: &str| zk(&ensemble.servers[other], &format!("reconfig --add {line};{clients}"));
 
     let mut plain_client = Client::new(&ensemble.servers[index]);

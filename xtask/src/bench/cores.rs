@@ -152,7 +152,8 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, to
     // A failed attempt leaves its data behind.
     let _ = fs::remove_dir_all(&dir);
     let serving = if threads < 3 { threads } else { threads - 1 };
-    let (mut servers, mut loads) = (Vec::new(), Vec::new());
+    let mut servers = Vec::new();
+    let mut loads = Vec::new();
     for number in 0..count {
         let server_cores = number * cores..(number + 1) * cores;
         let dir = dir.join(number.to_string());
@@ -170,13 +171,15 @@ fn run(program: &Path, product: Product, has_tls: bool, placement: Placement, to
         servers.push(server);
         loads.extend(shares.into_iter().map(|share| (share, generator_cores.clone())));
     }
-    let (before, started) = (usage(&servers)?, Instant::now());
+    let before = usage(&servers)?;
+    let started = Instant::now();
     let generated: std::io::Result<Vec<_>> = std::thread::scope(|scope| {
         let generators: Vec<_> =
             loads.iter_mut().map(|(share, generator_cores)| scope.spawn(|| generate(share, generator_cores))).collect();
         generators.into_iter().map(|generator| generator.join().expect("generator panicked")).collect()
     });
-    let (seconds, after) = (started.elapsed().as_secs_f64(), usage(&servers)?);
+    let seconds = started.elapsed().as_secs_f64();
+    let after = usage(&servers)?;
     drop(servers);
     fs::remove_dir_all(&dir)?;
     let (requests, generator_nanoseconds) = generated?.iter().fold((0.0, 0.0), |sum, one| (sum.0 + one.0, sum.1 + one.1));

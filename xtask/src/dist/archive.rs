@@ -44,7 +44,8 @@ pub(super) fn stage(release: &Release, binary: &Path) -> Result<PathBuf> {
 
 /// Writes the systemd units for a binary installed in `bin_dir`.
 pub(super) fn write_units(release: &Release, content: &Path, bin_dir: &str) -> Result<()> {
-    let (from, to) = (release.tree.join("packaging/systemd"), content.join("systemd"));
+    let from = release.tree.join("packaging/systemd");
+    let to = content.join("systemd");
     super::create_dir(&to)?;
     for name in ["etcd.service", "zookeeper.service"] {
         let text = fs::read_to_string(from.join(name)).with_context(|| format!("cannot read {name}"))?;

@@ -54,7 +54,8 @@ pub(super) fn profile(release: &Release) -> Result<PathBuf> {
 }
 
 fn write_layout(instrumented: &Path, llvm_profdata: &Path, to: &Path) -> Result<()> {
-    let (raw, merged) = (train(instrumented, &[IDLE_WORKLOAD])?, to.with_file_name("idle.profdata"));
+    let raw = train(instrumented, &[IDLE_WORKLOAD])?;
+    let merged = to.with_file_name("idle.profdata");
     let list = |flags: &[&str]| {
         merge(llvm_profdata, &raw, flags, &merged)?;
         read(Command::new(llvm_profdata).args(["show", "--all-functions"]).arg(&merged))

@@ -56,7 +56,8 @@ pub(super) fn check(engine: &Engine, file: &Path) -> Result<()> {
     });
     let hosts_file = empty_dir("trial-network")?.join("hosts");
     super::write(&hosts_file, "127.0.0.1 localhost\n".to_owned() + &hosts.collect::<String>())?;
-    let (mut namespaces, mut running) = (Vec::new(), Vec::new());
+    let mut namespaces = Vec::new();
+    let mut running = Vec::new();
     for (i, service) in (1..).zip(&services) {
         let netns = NetNamespace::new("ip link set lo up")?;
         hub.run(CONNECT_SCRIPT, &[&netns.pid(), &i.to_string()])?;
@@ -75,7 +76,8 @@ pub(super) fn check(engine: &Engine, file: &Path) -> Result<()> {
 
 /// Checks that a write to one member is visible on another, and that the members form a single cluster.
 fn check_single_cluster(running: &[Container<'_>], names: &[&str]) -> Result<()> {
-    let (first, last) = (&running[0], &running[running.len() - 1]);
+    let first = &running[0];
+    let last = &running[running.len() - 1];
     let is_etcd = first.exec("ps").is_ok_and(|output| output.contains("etcd"));
     if is_etcd {
         first.wait_for_output("etcdctl put greeting hello", "OK")?;
@@ -91,7 +93,8 @@ fn check_single_cluster(running: &[Container<'_>], names: &[&str]) -> Result<()>
 
 /// Translates a compose service into runc's configuration.
 fn configure(service: &Value, bundle: &Path, netns: &NetNamespace, hosts: &Path) -> Result<()> {
-    let (variables, args) = (texts(&service["variables"]), texts(&service["command"]));
+    let variables = texts(&service["variables"]);
+    let args = texts(&service["command"]);
     let case = Case { variables: &variables, args: &args, ..DEFAULT_CASE };
     case.configure(&bundle.join("config.json"), |settings| {
         if let Some(entrypoint) = service["entrypoint"].as_array() {
@@ -111,7 +114,8 @@ fn configure(service: &Value, bundle: &Path, netns: &NetNamespace, hosts: &Path)
         };
         bind(hosts, "/etc/hosts", "ro");
         for (i, mount) in service["mounts"].as_array().into_iter().flatten().enumerate() {
-            let (source, target) = (Path::new(text(&mount["source"])), text(&mount["target"]));
+            let source = Path::new(text(&mount["source"]));
+            let target = text(&mount["target"]);
             let source = if source.is_absolute() { source.to_owned() } else { volume(bundle, i, target)? };
             bind(&source, target, text(&mount["mode"]));
         }

@@ -90,7 +90,8 @@ pub(super) fn stage_debian(architecture: Architecture, dir: &Path) -> Result<Str
 /// Copies the matching files of a package, preserving their paths.
 fn copy_matching(package: &Path, dir: &Path, wanted: &[&str], into: &Path) -> Result<()> {
     for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))?.flatten() {
-        let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+        let path = entry.path();
+        let name = entry.file_name().to_string_lossy().into_owned();
         if path.is_dir() && !path.is_symlink() {
             copy_matching(package, &path, wanted, into)?;
         } else if wanted.iter().any(|wanted| name.starts_with(wanted)) && !path.to_string_lossy().contains("/share/") {

@@ -130,7 +130,8 @@ pub(super) fn check(archive: &Path, files: &[PathBuf]) -> Result<()> {
 
 impl Engine {
     fn of(archive: &Path) -> Result<Engine> {
-        let (downloads, dir) = (empty_dir("trial-downloads")?, empty_dir("trial-tools")?);
+        let downloads = empty_dir("trial-downloads")?;
+        let dir = empty_dir("trial-tools")?;
         peers::download(SUITE, Architecture::host()?, &["umoci", "runc"], &downloads)?;
         for file in fs::read_dir(&downloads)?.flatten() {
             run_quiet(Command::new("dpkg").arg("-x").arg(file.path()).arg(&dir))?;

@@ -16,7 +16,8 @@ pub(super) fn check(errors: &mut Vec<String>) -> Result<()> {
         let files = read(Command::new("git").args(["ls-files", "*.rs"]).current_dir(&path))?;
         let mut imports = Imports::new();
         for file in files.lines().filter(|file| !file.contains("tests")) {
-            let (module, source) = (identifier(file), fs::read_to_string(path.join(file)).unwrap_or_default());
+            let module = identifier(file);
+            let source = fs::read_to_string(path.join(file)).unwrap_or_default();
             let source = source.replace(&"super::".repeat(file.split('/').count()), "crate::");
             imports.entry(module.clone()).or_default().extend(imported_modules(&source).filter(|import| *import != module));
         }

@@ -188,7 +188,9 @@ impl<'a, M: Machine> Replay<'a, M> {
             return Err(ReplayError::from(error));
         }
         let machine = loaded.map_err(|error| ReplayError::Fatal(RestoreError::Load { base: base.to_string(), error }))?;
-        let (product, applied, time_ms) = (catalog.product(), base.position, base.moment.time_ms);
+        let product = catalog.product();
+        let applied = base.position;
+        let time_ms = base.moment.time_ms;
         Ok(Replay { store, product, timeline, machine, applied, time_ms, unchecked_hash: None })
     }
 

@@ -130,7 +130,8 @@ mod tests {
     #[test]
     fn file_writable_by_other_users_is_ignored() {
         let root = tempfile::tempdir().unwrap();
-        let (path, link) = (root.path().join("note"), root.path().join("link"));
+        let path = root.path().join("note");
+        let link = root.path().join("link");
         let state = DevEndpointsFile { pid: std::process::id(), endpoints: vec!["http://127.0.0.1:1".to_owned()], tls: None };
         write_file(&path, &state).unwrap();
         symlink(&path, &link).unwrap();

@@ -227,7 +227,8 @@ impl LineFormatter {
         }
         let mut time = String::new();
         SystemTime.format_time(&mut Writer::new(&mut time))?;
-        let (level, caller) = (level(metadata), caller(metadata));
+        let level = level(metadata);
+        let caller = caller(metadata);
         if self.0 == LogFormat::Console {
             write!(writer, "{time}\t{level}\t{caller}\t{}", escape_controls(&fields.message, &[]))?;
             if !fields.extra.is_empty() {
@@ -249,7 +250,8 @@ fn write_zookeeper_line(writer: &mut String, myid: &str, metadata: &Metadata<'_>
     let time = Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f").to_string();
     let thread = std::thread::current();
     let file = metadata.file().and_then(|file| file.rsplit('/').next()).unwrap_or_default().trim_end_matches(".rs");
-    let (level, line) = (metadata.level(), metadata.line().unwrap_or(0));
+    let level = metadata.level();
+    let line = metadata.line().unwrap_or(0);
     write!(writer, "{time} [myid:{myid}] - {level:<5} [{}:{file}@{line}] - ", thread.name().unwrap_or("main"))?;
     write!(writer, "{}", escape_controls(&fields.message, &[]))?;
     for (name, value) in &fields.extra {

@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn ticks_yield_rates_and_the_earlier_commit() {
-        let (recorders, start) = (Recorders::default(), Instant::now());
+        let recorders = Recorders::default();
+        let start = Instant::now();
         for (second, requests) in [(0, 0), (2, 100), (3, 0)] {
             let totals = RequestTotals { requests, timed: requests / 10, latency: Duration::from_millis(requests) };
             recorders.tick_at(start + Duration::from_secs(second), second * 10, totals);

@@ -304,7 +304,8 @@ impl Future for Connection {
     type Output = Result<()>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
-        (self.written_bytes, self.calls_left) = (0, CALLS_MAX);
+        self.written_bytes = 0;
+        self.calls_left = CALLS_MAX;
         for _ in 0..ITERATIONS_MAX {
             if self.close_result.is_some() {
                 return self.poll_close(cx);

@@ -128,7 +128,8 @@ impl Head {
             path => PathAndQuery::try_from([b"/", path].concat()),
         };
         let mut request = Request::new(());
-        (*request.method_mut(), *request.version_mut()) = (self.method, Version::HTTP_2);
+        *request.method_mut() = self.method;
+        *request.version_mut() = Version::HTTP_2;
         *request.uri_mut() = Uri::from(path.ok()?);
         for (name, value) in self.fields {
             request.headers_mut().try_append(name, value).ok()?;
@@ -203,7 +204,8 @@ impl HeadBuilder {
 
     /// Returns `None` if the request is malformed (§8.1.1).
     pub(crate) fn finish(self) -> Option<Head> {
-        let (method, path) = (self.method?, self.path?);
+        let method = self.method?;
+        let path = self.path?;
         let is_grpc = self.fields.iter().find(|(name, _)| name == CONTENT_TYPE).is_some_and(|(_, value)| is_grpc(value));
         let has_target = self.has_scheme && (path.as_bytes().starts_with(b"/") || path == "*");
         let is_valid = !self.is_malformed && (is_grpc || (has_target && !self.is_malformed_unless_grpc));

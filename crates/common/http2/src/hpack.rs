@@ -290,7 +290,8 @@ mod tests {
 
     #[test]
     fn path_cache_does_not_affect_decoding() {
-        let (mut table, long) = (DynamicTable::default(), "/".repeat(100));
+        let mut table = DynamicTable::default();
+        let long = "/".repeat(100);
         for path in ["/a", "/a", "/ab", "/ac", "/a", &long, &long, "/a"] {
             let block = [&[UNINDEXED_PATH, path.len() as u8], path.as_bytes(), &[0x83, 0x86]].concat();
             let mut head = crate::head::HeadBuilder::new(TABLE_BYTES);

@@ -19,7 +19,8 @@ const fn protocol_error(message: &'static str) -> ConnectionError {
 impl ConnectionState {
     /// Processes the complete frames at the start of `bytes`. Returns the number of bytes consumed.
     pub(crate) fn receive(&mut self, bytes: &[u8]) -> Result<usize, ConnectionError> {
-        let (mut consumed, send_window) = (0, self.initial_send_window);
+        let mut consumed = 0;
+        let send_window = self.initial_send_window;
         while let Some(frame) = Frame::read(&bytes[consumed..])? {
             consumed += HEADER_BYTES + frame.payload.len();
             self.on_frame(&frame)?;
@@ -60,7 +61,9 @@ impl ConnectionState {
 
     fn on_data(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
         // Padding counts toward flow control (§6.9.1).
-        let (id, payload_bytes, content) = (frame.stream, frame.payload.len(), frame.content()?);
+        let id = frame.stream;
+        let payload_bytes = frame.payload.len();
+        let content = frame.content()?;
         if !self.window.admit(payload_bytes) {
             return Err(ConnectionError(ErrorCode::FlowControl, "more data than the connection's window allows"));
         }
@@ -77,7 +80,8 @@ impl ConnectionState {
                 let unread_bytes = std::mem::take(&mut stream.unread).len();
                 self.memory.release(unread_bytes);
                 dropped += unread_bytes;
-                (stream.is_body_discarded, stream.ended) = (true, frame.has_flag(END_STREAM));
+                stream.is_body_discarded = true;
+                stream.ended = frame.has_flag(END_STREAM);
                 wake(&mut stream.reader);
             } else {
                 dropped -= content.len();
@@ -94,7 +98,9 @@ impl ConnectionState {
     }
 
     fn on_headers(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        let (stream, ends_stream, block) = (frame.stream, frame.has_flag(END_STREAM), frame.content()?);
+        let stream = frame.stream;
+        let ends_stream = frame.has_flag(END_STREAM);
+        let block = frame.content()?;
         if stream.is_multiple_of(2) {
             return Err(protocol_error("client stream ids must be odd"));
         }
@@ -222,7 +228,8 @@ impl ConnectionState {
     }
 
     fn on_window_update(&mut self, frame: &Frame<'_>) -> Result<(), ConnectionError> {
-        let (id, increment) = (frame.stream, i64::from(u32::from_be_bytes(frame.fixed_payload()?) & U31_MAX));
+        let id = frame.stream;
+        let increment = i64::from(u32::from_be_bytes(frame.fixed_payload()?) & U31_MAX);
         if id == 0 {
             self.send_window += increment;
             return match increment {

@@ -43,10 +43,13 @@ impl ConnectionState {
         stream.has_sent_headers = true;
         let with_size = std::mem::take(&mut self.needs_table_size_update).then(|| [&[EMPTY_TABLE], &block[..]].concat());
         let mut rest = with_size.as_deref().unwrap_or(block);
-        let (mut kind, mut flags) = (HEADERS, if ends_stream { END_STREAM } else { 0 });
+        let mut kind = HEADERS;
+        let mut flags = if ends_stream { END_STREAM } else { 0 };
         while rest.len() > PAYLOAD_MAX {
             frame::write(&mut self.out, kind, flags, id, &rest[..PAYLOAD_MAX]);
-            (kind, flags, rest) = (CONTINUATION, 0, &rest[PAYLOAD_MAX..]);
+            kind = CONTINUATION;
+            flags = 0;
+            rest = &rest[PAYLOAD_MAX..];
         }
         frame::write(&mut self.out, kind, flags | END_HEADERS, id, rest);
         if ends_stream {

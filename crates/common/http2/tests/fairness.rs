@@ -73,7 +73,8 @@ async fn large_response_does_not_starve_other_sockets() {
 async fn concurrent_responses_share_one_write() {
     let calls = (0..20).flat_map(|call| request_frame(1 + 2 * call, "/bytes/1000"));
     let unsent = frame(SETTINGS, 0, 0, &[]).into_iter().chain(calls).collect();
-    let (received, writes) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
+    let received = Arc::<AtomicUsize>::default();
+    let writes = Arc::<AtomicUsize>::default();
     let client = FastClient { unsent, received: received.clone(), writes: writes.clone(), other: None };
     tokio::spawn(http2::Connection::new(Box::new(client), DEFAULT_SETTINGS, service(&Arc::default())));
     while received.load(Ordering::Relaxed) < 20_000 {

@@ -315,7 +315,8 @@ async fn headers_and_unread_data_are_charged_until_their_stream_closes() {
     let settings = ConnectionSettings { connection_window: 1 << 30, head_bytes_max: 1 << 30, ..DEFAULT_SETTINGS };
     let (mut client, _server) = Client::connect(settings).await;
     let large_head = [&block(&[(":path", "/never")])[..], &[0x40, 1, b'a', 0x7f, 0x81, 0x1e], &[b'v'; 3968], &[0xbe; 3]].concat();
-    let (mut ids, capacity) = ((1..).step_by(2), MEMORY_BYTES / 16_384);
+    let mut ids = (1..).step_by(2);
+    let capacity = MEMORY_BYTES / 16_384;
     for has_data in [true, false, true] {
         let streams: Vec<u32> = ids.by_ref().take(capacity + 10).collect();
         for &id in &streams {

@@ -73,8 +73,10 @@ pub(crate) fn service(waiting: &Arc<()>) -> Service {
 
 pub(crate) fn serve(settings: ConnectionSettings) -> (DuplexStream, Server) {
     let (client, mut socket) = duplex(8 << 10);
-    let (waiting, shut_down) = (Arc::new(()), Arc::new(Notify::new()));
-    let (service, shutdown_signal) = (service(&waiting), shut_down.clone());
+    let waiting = Arc::new(());
+    let shut_down = Arc::new(Notify::new());
+    let service = service(&waiting);
+    let shutdown_signal = shut_down.clone();
     let task = tokio::spawn(async move {
         socket.read_exact(&mut [0; PREFACE.len()]).await?;
         let mut connection = Connection::new(Box::new(socket), settings, service);

@@ -50,7 +50,8 @@ impl Incumbent {
 
     /// Records that the incumbent has closed a stream, or was disconnected.
     pub fn on_closed(&mut self) {
-        (self.heard_at, self.challenger) = (None, None);
+        self.heard_at = None;
+        self.challenger = None;
     }
 
     /// Accepts or rejects a request from `process`. See [`PodName::has_member`](crate::PodName::has_member) for `is_outside_pod`.

@@ -295,7 +295,8 @@ mod tests {
 
     #[test]
     fn votes_of_both_protocols_are_recognized() {
-        let (candidate, term) = (NodeId(0x8e9e_05c5), 3);
+        let candidate = NodeId(0x8e9e_05c5);
+        let term = 3;
         for kind in [raft::VoteKind::Real, raft::VoteKind::Pre] {
             for (decision, granted) in [
                 (raft::Decision::Voted { candidate, kind, term }, true),

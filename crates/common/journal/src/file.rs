@@ -95,7 +95,8 @@ impl Journal {
             ))?;
             let file = self.disk.create(self.name).map_err(disk_error(&self.disk, DiskOperation::Create, self.name))?;
             self.unsynced = Some(std::mem::replace(&mut self.file, file));
-            (self.length, self.needs_dir_sync) = (0, true);
+            self.length = 0;
+            self.needs_dir_sync = true;
             if let Some(header) = self.header.clone() {
                 self.write(header.as_bytes())?;
             }

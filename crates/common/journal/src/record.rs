@@ -70,11 +70,13 @@ pub fn encode(source: &Source, event: &Event, sentence: &str) -> String {
 /// Parses one member's journal, written by any sequence of releases. Skips torn lines and repeated file headings.
 pub fn parse(journal: &str) -> Vec<Record> {
     let mut records: Vec<Record> = Vec::new();
-    let (mut after_blank, mut process_is_typed) = (false, false);
+    let mut after_blank = false;
+    let mut process_is_typed = false;
     for line in journal.lines().flat_map(|line| line.trim().split('\r')) {
         if line.is_empty() {
             // Every process first writes an empty line. The oldest journals have no other sign of a restart.
-            (after_blank, process_is_typed) = (true, false);
+            after_blank = true;
+            process_is_typed = false;
             continue;
         }
         let Some((time, rest)) = line.split_once(' ') else { continue };
@@ -84,7 +86,8 @@ pub fn parse(journal: &str) -> Vec<Record> {
             None => legacy::line(rest),
         };
         let Some((source, event, text)) = parsed else { continue };
-        let (is_typed, is_start) = (json_start.is_some(), matches!(event, Event::Started { .. } | Event::StartFailed { .. }));
+        let is_typed = json_start.is_some();
+        let is_start = matches!(event, Event::Started { .. } | Event::StartFailed { .. });
         if process_is_typed && !is_typed && !is_start {
             // The line was torn before its JSON.
             continue;
@@ -94,7 +97,8 @@ pub fn parse(journal: &str) -> Vec<Record> {
         }
         let is_first = is_start || records.is_empty() || (after_blank && !is_typed);
         records.push(Record { time: time.to_owned(), source, event, text, is_first });
-        (after_blank, process_is_typed) = (false, is_typed);
+        after_blank = false;
+        process_is_typed = is_typed;
     }
     records
 }
@@ -170,7 +174,8 @@ mod tests {
 
     #[test]
     fn lines_from_before_an_upgrade_and_after_a_rollback_are_read() {
-        let (old, new) = (format!("{TIME} {LEGACY_FOLLOWING}\n"), line(&following(), "text"));
+        let old = format!("{TIME} {LEGACY_FOLLOWING}\n");
+        let new = line(&following(), "text");
         assert_eq!(events(&format!("{old}\n{new}\n{old}")), vec![following(); 3]);
         // `/quorate/journal` omits empty lines.
         assert_eq!(events(&format!("{old}{new}{TIME} {LEGACY_START}\n{old}")).len(), 4);

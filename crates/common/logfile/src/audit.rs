@@ -123,7 +123,8 @@ impl<R: AuditRecord> AuditWriter<R> {
 
     /// Starts the thread on an open output. The file at `path` is synced at shutdown.
     pub fn start_with(output: Box<dyn Write + Send>, path: Option<PathBuf>) -> io::Result<AuditWriter<R>> {
-        let ((queue, messages), counters) = (channel(), Arc::new(Counters::default()));
+        let (queue, messages) = channel();
+        let counters = Arc::new(Counters::default());
         let thread = WriterThread {
             output,
             path,
@@ -203,7 +204,8 @@ struct WriterThread {
 
 impl WriterThread {
     fn run<R: AuditRecord>(mut self, messages: &Receiver<Message<R>>) {
-        let (mut batch, mut closing) = (String::new(), None);
+        let mut batch = String::new();
+        let mut closing = None;
         while closing.is_none() {
             let mut count = 0;
             let mut flushes = Vec::new();
@@ -253,7 +255,8 @@ impl WriterThread {
         if lost > 0 {
             let reason = self.last_error.take().map_or("its output is too slow".to_owned(), |error| error.to_string());
             error!(lost, "the {log_name} lost records: {reason}; check its disk or reader");
-            (self.reported, self.reported_at) = (dropped + failed, Some(Instant::now()));
+            self.reported = dropped + failed;
+            self.reported_at = Some(Instant::now());
         }
     }
 }
@@ -311,7 +314,8 @@ mod tests {
 
     #[test]
     fn stalled_or_full_disk_loses_counted_records_and_recovers() {
-        let ((write_sender, writes), (results, result_receiver)) = (channel(), channel());
+        let (write_sender, writes) = channel();
+        let (results, result_receiver) = channel();
         let writer = AuditWriter::start_with(Box::new(ScriptedDisk(write_sender, result_receiver)), None).unwrap();
         writer.record(Numbered(1, 0));
         assert_eq!(writes.recv().unwrap(), b"1\n");

@@ -66,7 +66,8 @@ mod tests {
     #[test]
     fn lines_reach_the_path_after_a_rename_or_a_deletion() {
         let root = tempfile::tempdir().unwrap();
-        let (dir, log) = (root.path().join("logs"), root.path().join("logs/audit.log"));
+        let dir = root.path().join("logs");
+        let log = root.path().join("logs/audit.log");
         DirBuilder::new().mode(0o700).create(&dir).unwrap();
         let mut file = FollowedFile::open(&log).unwrap();
         let faults: [&dyn Fn() -> io::Result<()>; 4] = [

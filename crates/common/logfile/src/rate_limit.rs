@@ -23,7 +23,8 @@ impl RateLimit {
     pub fn admit(&self, now: Instant) -> Option<u64> {
         let mut window = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if window.end.is_none_or(|end| now >= end) {
-            (window.end, window.lines) = (Some(now + WINDOW), 0);
+            window.end = Some(now + WINDOW);
+            window.lines = 0;
         }
         if window.lines == LINES_MAX {
             window.suppressed += 1;
@@ -46,7 +47,8 @@ mod tests {
 
     #[test]
     fn every_suppressed_line_is_reported_once() {
-        let (limit, start) = (RateLimit::default(), Instant::now());
+        let limit = RateLimit::default();
+        let start = Instant::now();
         let burst = |now, count| (0..count).filter_map(|_| limit.admit(now)).collect::<Vec<_>>();
         assert_eq!(burst(start, 13), [0; 10]);
         assert_eq!(limit.take_suppressed(start), None);

@@ -87,7 +87,8 @@ impl RotatingFile {
         if !file.follow()?.is_file() {
             return Err(io::Error::other("log rotation requires a regular file"));
         }
-        let ((cleaner, results), settings) = (channel(), rotation.clone());
+        let (cleaner, results) = channel();
+        let settings = rotation.clone();
         std::thread::Builder::new().name("log rotation".to_owned()).spawn(move || {
             for result in [Ok(())].into_iter().chain(results) {
                 match result.map(|()| settings.clean_up(&log)) {
@@ -105,7 +106,8 @@ impl RotatingFile {
     }
 
     fn rotate(&mut self) -> io::Result<()> {
-        let (log, now) = (self.file.path(), Backup(self.rotation.zone.to_datetime(Timestamp::now())));
+        let log = self.file.path();
+        let now = Backup(self.rotation.zone.to_datetime(Timestamp::now()));
         let mut backup = now.max(self.last_backup.unwrap_or(now));
         while self.last_backup == Some(backup) || backup.paths(log).iter().any(|path| path.exists()) {
             backup.0 += SignedDuration::from_millis(1);

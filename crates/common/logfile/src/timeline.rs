@@ -61,7 +61,8 @@ impl Timeline {
     pub fn record(&self, stage: Stage, position: u64, at: Instant) {
         let mut marks = self.marks(stage);
         if let Some(last) = marks.back_mut().filter(|last| at < last.opened + RESOLUTION) {
-            (last.position, last.at) = (position, at);
+            last.position = position;
+            last.at = at;
             return;
         }
         if marks.len() == MARKS_MAX {
@@ -76,7 +77,8 @@ impl Timeline {
         let find = |stage, position, since| self.find(stage, position, since).filter(|mark| mark.at <= finished);
         let time = |mark: Option<Mark>| mark.map_or(finished, |mark| mark.at);
         let batch = find(Stage::Appended, position.unwrap_or(0), received);
-        let (entry, appended) = (position.or(batch.map(|mark| mark.position)).unwrap_or(u64::MAX), time(batch));
+        let entry = position.or(batch.map(|mark| mark.position)).unwrap_or(u64::MAX);
+        let appended = time(batch);
         let submitted = time(find(Stage::Forwarded, 0, received)).min(appended);
         let synced = find(Stage::Synced, entry, received);
         let is_early = position.is_some()
@@ -133,7 +135,8 @@ mod tests {
 
     /// The phases of a write that lasts from millisecond 10 to 110.
     fn phases(position: Option<u64>, marks: &[(Stage, u64, u64)]) -> [u128; 5] {
-        let (timeline, start) = (Timeline::default(), Instant::now());
+        let timeline = Timeline::default();
+        let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
         marks.iter().for_each(|&(stage, position, millis)| timeline.record(stage, position, at(millis)));
         let Phases { queue, fsync, replication, apply, send } = timeline.phases(at(10), position, at(110));
@@ -168,7 +171,8 @@ mod tests {
 
     #[test]
     fn read_waits_only_for_earlier_commits() {
-        let (timeline, start) = (Timeline::default(), Instant::now());
+        let timeline = Timeline::default();
+        let start = Instant::now();
         let at = |millis| start + Duration::from_millis(millis);
         timeline.record(Committed, 5, at(10));
         timeline.record(Synced, 5, at(45));
@@ -180,7 +184,8 @@ mod tests {
 
     #[test]
     fn marks_are_merged_and_bounded() {
-        let (timeline, start) = (Timeline::default(), Instant::now());
+        let timeline = Timeline::default();
+        let start = Instant::now();
         (0..20_000).for_each(|batch| timeline.record(Synced, batch.into(), start + RESOLUTION / 2 * batch));
         assert_eq!(timeline.find(Synced, 0, start).unwrap().position, 20_001 - 2 * MARKS_MAX as u64);
     }

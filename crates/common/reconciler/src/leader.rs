@@ -76,7 +76,8 @@ impl Leader<'_> {
     /// The empty pod that may start its server.
     pub(crate) fn admission(&self, now: Duration) -> Option<Admission> {
         let admissions = self.wanted().filter_map(|ordinal| {
-            let (ticket, member) = (self.poll.ticket(ordinal)?, self.server.member_of(self.names, ordinal));
+            let ticket = self.poll.ticket(ordinal)?;
+            let member = self.server.member_of(self.names, ordinal);
             let is_admitted = match self.joining {
                 Joining::AsLearner => member.is_some_and(|member| member.id == ticket),
                 Joining::AsFollower => member.is_none(),
@@ -90,7 +91,8 @@ impl Leader<'_> {
 
     fn removals_of_lost(&self) -> impl Iterator<Item = Change> {
         self.poll.reports().filter_map(|(ordinal, _)| {
-            let (ticket, member) = (self.poll.ticket(ordinal)?, self.server.member_of(self.names, ordinal)?);
+            let ticket = self.poll.ticket(ordinal)?;
+            let member = self.server.member_of(self.names, ordinal)?;
             // An active member has its data: the report came from an abandoned pod of the same name.
             let is_lost = member.id != ticket && !member.is_active;
             (is_lost && self.has_quorum(|other| other != member)).then_some(Change::Remove { id: member.id })

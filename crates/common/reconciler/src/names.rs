@@ -23,7 +23,8 @@ pub enum NameError {
 impl PodNames {
     /// Splits a pod's name, such as `etcd-2`, and also returns its ordinal.
     pub fn parse(pod: &str, service: &str) -> Result<(PodNames, u8), NameError> {
-        let (pod, service) = (pod.to_ascii_lowercase(), service.trim_end_matches('.').to_ascii_lowercase());
+        let pod = pod.to_ascii_lowercase();
+        let service = service.trim_end_matches('.').to_ascii_lowercase();
         let is_label = |label: &str| !label.is_empty() && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
         if !service.split('.').all(is_label) {
             return Err(NameError::Service(service));

@@ -77,7 +77,8 @@ pub struct Pod {
 impl Pod {
     /// `marks` apply only to a volume with data.
     pub fn new(names: PodNames, ordinal: u8, joining: Joining, sizes: Sizes, volume: Volume, marks: Marks) -> Pod {
-        let (marks, poll) = (if matches!(volume, Volume::Data(_)) { marks } else { Marks::default() }, Poll::default());
+        let marks = if matches!(volume, Volume::Data(_)) { marks } else { Marks::default() };
+        let poll = Poll::default();
         let is_new = matches!(volume, Volume::Empty { .. });
         Pod {
             names,
@@ -143,7 +144,9 @@ impl Pod {
     pub fn step(&mut self, now: Duration, sizes: Sizes, poll: Poll, server: Option<ServerState>) -> Option<Action> {
         let earlier_poll = core::mem::replace(&mut self.poll, poll);
         let earlier_server = core::mem::replace(&mut self.confirmed, server.clone().filter(|server| server.is_confirmed));
-        (self.sizes, self.admission, self.obstacle) = (sizes, None, None);
+        self.sizes = sizes;
+        self.admission = None;
+        self.obstacle = None;
         self.freshness.record(&self.poll);
         self.observe(now, server);
         self.drain.update(now, self.ordinal, sizes, &self.poll);
@@ -253,7 +256,8 @@ impl Pod {
         } else {
             return None;
         };
-        (self.volume, self.is_started) = (Volume::Data(lineage), true);
+        self.volume = Volume::Data(lineage);
+        self.is_started = true;
         Some(start)
     }
 

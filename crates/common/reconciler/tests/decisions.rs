@@ -283,7 +283,8 @@ fn scale_down_waits_for_every_pod_that_stays() {
         with(running(OLD, server(ordinal, voters, leads)), |report| (report.size, report.problem) = (2, None))
     };
     let check = |probes: [Probe; 2]| check_scale_down(&names(), Sizes { desired: 2, replicas: 3 }, &Poll::new(&names(), probes));
-    let (leader, follower) = (|| pod(0, &[0, 1], true), || pod(1, &[0, 1], false));
+    let leader = || pod(0, &[0, 1], true);
+    let follower = || pod(1, &[0, 1], false);
     assert_eq!(check([leader(), follower()]), Ok(()));
     for (probes, reason) in [
         ([pod(0, &[0, 1], false), follower()], "no leader"),

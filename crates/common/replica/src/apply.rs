@@ -174,7 +174,9 @@ impl<E> Applier<E> {
 
     /// Called when a snapshot replaces the state machine.
     pub(crate) fn discard_entries(&mut self) {
-        (self.entries, self.unfinished, self.stepped) = (VecDeque::new(), None, false);
+        self.entries = VecDeque::new();
+        self.unfinished = None;
+        self.stepped = false;
     }
 
     fn push(&mut self, entries: Vec<Entry>) {
@@ -190,7 +192,8 @@ impl<E> Applier<E> {
     /// Keeps a command until the next loop iteration.
     fn suspend(&mut self, command: RunningCommand<E>) {
         assert!(!self.is_unfinished(), "the command at {} began before the previous one completed", command.position);
-        (self.unfinished, self.stepped) = (Some(command), true);
+        self.unfinished = Some(command);
+        self.stepped = true;
     }
 
     /// The unfinished command, unless it has had its step in this loop iteration.
@@ -201,7 +204,8 @@ impl<E> Applier<E> {
     /// Reports the applied position, to which the protocol responds with more entries.
     fn report<T>(&mut self, applied: Position, effects: &mut Vec<Effect<T, E>>) {
         if self.bytes_since_yield > APPLY_BYTES_PER_YIELD {
-            (self.deferred_report, self.bytes_since_yield) = (Some(applied), 0);
+            self.deferred_report = Some(applied);
+            self.bytes_since_yield = 0;
         } else {
             effects.push(Effect::Command(ProtocolCommand::Applied(applied)));
         }

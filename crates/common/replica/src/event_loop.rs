@@ -75,7 +75,8 @@ pub fn run_iteration<Io: ProtocolIo>(
 }
 
 fn execute_effects<Io: ProtocolIo>(io: &mut Io) -> Result<(), Io::Error> {
-    let (mut effects, mut writes) = (take(&mut io.protocol().effects), Vec::new());
+    let mut effects = take(&mut io.protocol().effects);
+    let mut writes = Vec::new();
     for effect in effects.drain(..) {
         match effect {
             ProtocolEffect::Persist(persist) => writes.push(persist),
@@ -177,7 +178,8 @@ impl<C: Consensus> ProtocolLoop<C> {
 
     /// Continues with a new protocol between two iterations. Commands are ignored until [`Self::on_replica_replaced`].
     pub fn restart(&mut self, runner: ProtocolRunner<C>) {
-        (self.runner, self.awaits_new_replica) = (runner, true);
+        self.runner = runner;
+        self.awaits_new_replica = true;
     }
 
     /// Records that all further commands come from the replica of the new protocol.

@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn small_holder_proceeds_beyond_the_limit() {
-        let (bytes, slots) = (FairShare::bytes(MIB, 0), FairShare::slots(10));
+        let bytes = FairShare::bytes(MIB, 0);
+        let slots = FairShare::slots(10);
         assert!(bytes.admits(usize::MAX, SMALL_BYTES - 1, 1) && !bytes.admits(usize::MAX, SMALL_BYTES, 1));
         assert!(slots.admits(99, 0, 5) && !slots.admits(99, 1, 1));
     }
@@ -150,7 +151,9 @@ mod tests {
                 let mut total = before;
                 for (held, missing) in &mut uploads {
                     if share.admits(total, *held, *missing) {
-                        (*held, *missing, total) = (*held + CHUNK, *missing - CHUNK, total + CHUNK);
+                        *held += CHUNK;
+                        *missing -= CHUNK;
+                        total += CHUNK;
                     }
                 }
                 assert!(before < total && total <= share.limit(), "{before} to {total} of {limit}");

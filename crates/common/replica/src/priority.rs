@@ -182,7 +182,9 @@ impl PriorityPolicy {
             // Proposals are blocked while the target of a transfer catches up.
             follower.is_caught_up = follower.ack_lag.update(now, view.committed, acked) <= self.interval / 2;
             follower.healthy_since = (is_ready && follower.is_caught_up).then(|| follower.healthy_since.unwrap_or(now));
-            (follower.priority, follower.acked, follower.last_contact) = (priority, acked, last_contact);
+            follower.priority = priority;
+            follower.acked = acked;
+            follower.last_contact = last_contact;
         }
 
         self.preferred_successor = self.choose_successor(view.configuration);

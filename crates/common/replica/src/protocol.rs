@@ -84,7 +84,8 @@ impl<C: Consensus> ProtocolRunner<C> {
         consensus.enable_early_apply(options.early_apply_bytes_max);
 
         let binds_forwarded_writes = consensus.binds_forwarded_writes();
-        let (epoch, committed) = (consensus.epoch(), consensus.committed());
+        let epoch = consensus.epoch();
+        let committed = consensus.committed();
         ProtocolRunner {
             me,
             priority: PriorityPolicy::new(&options),
@@ -255,7 +256,8 @@ impl<C: Consensus> ProtocolRunner<C> {
                 self.step(now, Input::SnapshotTaken { snapshot, cut }, effects);
             }
             ProtocolCommand::Installed(snapshot) => {
-                (self.installing, self.applying) = (false, None);
+                self.installing = false;
+                self.applying = None;
                 self.step(now, Input::Installed { snapshot }, effects);
             }
 
@@ -621,7 +623,8 @@ impl<C: Consensus> ProtocolRunner<C> {
         let reconnects = is_ordered && role != self.role;
         let leadership_changed = reconnects || epoch != self.epoch || role.leader(self.me) != self.role.leader(self.me);
 
-        (self.epoch, self.role) = (epoch, role);
+        self.epoch = epoch;
+        self.role = role;
         self.leadership += u64::from(leadership_changed);
         effects.push(ProtocolEffect::Report(ProtocolReport::Role { leadership: self.leadership, epoch, role }));
 

@@ -93,7 +93,8 @@ impl<Q> PendingReads<Q> {
 
     /// Resets the per-iteration budget.
     pub(crate) fn begin_iteration(&mut self) {
-        (self.response_bytes, self.long_read_stepped) = (0, false);
+        self.response_bytes = 0;
+        self.long_read_stepped = false;
     }
 
     /// The number of batches that wait for the protocol.
@@ -223,7 +224,8 @@ impl<Q> PendingReads<Q> {
 
     fn serve<M: StateMachine<Query = Q>>(&mut self, machine: &mut M, read: PendingRead<Q>, effects: &mut Effects<M>) {
         self.untrack(&read);
-        let (token, applied) = (read.token, machine.applied());
+        let token = read.token;
+        let applied = machine.applied();
         match machine.begin_read(read.query) {
             Ok(response) => self.respond::<M>(token, applied, response, effects),
             Err(query) => self.long_reads.push_back(LongRead { token, applied, query }),

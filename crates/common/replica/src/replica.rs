@@ -108,7 +108,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             self.reads.begin_iteration();
             self.applier.begin_iteration();
         }
-        (self.ctx.now, self.ctx.wall) = (now, wall);
+        self.ctx.now = now;
+        self.ctx.wall = wall;
         self.machine.set_time(now, wall);
 
         // Resume the work that yielded to the driver.
@@ -227,7 +228,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         self.reads.reject_all(&mut self.machine, effects);
         self.transfer.end(RequestResult::Rejected(Rejection::LeaderChanged), effects);
 
-        (self.ctx.protocol.serving, self.stopped) = (false, true);
+        self.ctx.protocol.serving = false;
+        self.stopped = true;
         effects.push(Effect::Serving(false));
     }
 
@@ -260,7 +262,8 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
             effects.push(Effect::Command(ProtocolCommand::BacklogConsumed(take(&mut self.consumed_bytes))));
         }
 
-        let (ctx, codec) = (&self.ctx, &self.codec);
+        let ctx = &self.ctx;
+        let codec = &self.codec;
         match report {
             ProtocolReport::State(state) => self.on_state(state, effects),
             ProtocolReport::Role { leadership, epoch, role } => self.on_role(leadership, epoch, role, effects),
@@ -333,7 +336,9 @@ impl<M: StateMachine, K: Codec<Machine = M>> Replica<M, K> {
         if is_new_leadership && self.ctx.is_ordered() {
             self.on_state(ProtocolState { serving: false, ..self.ctx.protocol }, effects);
         }
-        (self.ctx.leadership, self.ctx.epoch, self.ctx.role) = (leadership, epoch, role);
+        self.ctx.leadership = leadership;
+        self.ctx.epoch = epoch;
+        self.ctx.role = role;
 
         // Log positions and timer commands are valid in one leadership only.
         if is_new_leadership {

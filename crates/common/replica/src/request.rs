@@ -194,7 +194,8 @@ impl<M: StateMachine> Writes<M> {
         next: Position,
         effects: &mut Effects<M>,
     ) {
-        let (mut commands, mut requests) = (Vec::new(), Vec::new());
+        let mut commands = Vec::new();
+        let mut requests = Vec::new();
         let mut bytes = 0;
         while bytes < ctx.options.batch_bytes_max && !self.unsent.is_at_barrier() {
             self.unsent.reject_expired(ctx.now, effects);

@@ -107,7 +107,8 @@ mod tests {
 
     #[test]
     fn level_worsens_at_a_threshold_and_improves_by_a_margin() {
-        let (limits, mut level) = (SpaceLimits::new(1 << 40), Enough);
+        let limits = SpaceLimits::new(1 << 40);
+        let mut level = Enough;
         for (mebibytes, expected) in [
             (321, Enough),
             (320, Scarce),

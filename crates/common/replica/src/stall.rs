@@ -63,7 +63,8 @@ impl ReplicaProbes {
         let waited = now.since(self.sent_at);
         match self.hang_deadline {
             None if waited >= stall_timeout / PROBES_PER_STALL => {
-                (self.sent_at, self.reported) = (now, Duration::ZERO);
+                self.sent_at = now;
+                self.reported = Duration::ZERO;
                 self.hang_deadline = Some(now + hang_timeout(stall_timeout));
                 Some(ProbeAction::Send)
             }

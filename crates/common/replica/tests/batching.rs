@@ -54,7 +54,8 @@ fn queued_writes_are_sent_in_bounded_batches_after_delay() {
 #[test]
 fn membership_change_does_not_overtake_queued_writes() {
     let (mut cluster, leader, _) = with_five_writes(Options::default());
-    let (now, mut effects) = (cluster.now, Vec::new());
+    let now = cluster.now;
+    let mut effects = Vec::new();
     let member = cluster.member(leader);
     member.run_replica(now, Event::Requests(vec![(RequestToken(99), "f".into())]));
     let Some(write @ ProtocolCommand::Propose { leadership, .. }) = member.commands.pop_back() else { panic!("no proposal") };
@@ -86,7 +87,8 @@ fn transfer_does_not_overtake_queued_writes() {
 #[test]
 fn deposed_leader_forwards_queued_writes() {
     let (mut cluster, leader, _) = with_five_writes(Options::default());
-    let (from, term) = (cluster.follower(), cluster.members[&leader].protocol.state().epoch + 1);
+    let from = cluster.follower();
+    let term = cluster.members[&leader].protocol.state().epoch + 1;
     cluster.step(leader, Input::Receive { from, message: Message { term, body: Body::Appended { upto: 0 } } });
     cluster.advance(Duration::from_secs(5));
     for id in ids() {

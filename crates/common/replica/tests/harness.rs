@@ -261,8 +261,12 @@ impl Cluster {
             let codec = ListCodec { next: u128::from(id.0) << 64 };
             let protocol = ProtocolRunner::new(id, raft, options.clone());
             let replica = Replica::new(id, protocol.state(), List::default(), codec, configuration.clone(), options.clone());
-            let (log, chunks, outgoing_snapshots, responses) = (Vec::new(), Vec::new(), Vec::new(), BTreeMap::new());
-            let (commands, events) = (VecDeque::new(), VecDeque::new());
+            let log = Vec::new();
+            let chunks = Vec::new();
+            let outgoing_snapshots = Vec::new();
+            let responses = BTreeMap::new();
+            let commands = VecDeque::new();
+            let events = VecDeque::new();
             (
                 id,
                 Member {

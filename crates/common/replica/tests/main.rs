@@ -23,8 +23,10 @@ use std::time::Duration;
 #[test]
 fn receiving_member_responds_to_write() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
-    let (via_leader, via_follower) = (cluster.write(leader, "a"), cluster.write(follower, "b"));
+    let leader = cluster.leader();
+    let follower = cluster.follower();
+    let via_leader = cluster.write(leader, "a");
+    let via_follower = cluster.write(follower, "b");
     cluster.advance(Duration::from_millis(500));
     assert!(is_applied(cluster.response(leader, via_leader)) && is_applied(cluster.response(follower, via_follower)));
     for id in ids() {
@@ -60,7 +62,8 @@ fn paused_leader_confirms_quorum_before_proposing() {
 #[test]
 fn only_leader_proposes_timer_requests() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     for id in ids() {
         cluster.set_alarm(id, Duration::from_secs(1));
     }
@@ -93,7 +96,8 @@ fn timers_fire_only_on_timeout_event() {
 fn paused_leader_confirms_quorum_before_firing_timers() {
     for first in ["a timer", "a write", "a read"] {
         let mut cluster = Cluster::new(&Options::default());
-        let (leader, follower) = (cluster.leader(), cluster.follower());
+        let leader = cluster.leader();
+        let follower = cluster.follower();
         cluster.set_alarm(leader, Duration::from_secs(1));
         let entries = cluster.members[&leader].log.len();
         cluster.now = cluster.now + Duration::from_secs(5);
@@ -137,7 +141,8 @@ fn timer_request_waits_for_log_but_is_dropped_on_leader_change() {
     // The log accepts no proposals during a leadership transfer.
     for transfer_succeeds in [true, false] {
         let mut cluster = Cluster::new(&Options::default());
-        let (leader, follower) = (cluster.leader(), cluster.follower());
+        let leader = cluster.leader();
+        let follower = cluster.follower();
         cluster.advance(Duration::from_millis(500));
         cluster.send_event(leader, Event::TransferLeadership { token: RequestToken(1000), to: Some(follower) });
         cluster.set_alarm(leader, Duration::ZERO);
@@ -158,7 +163,8 @@ fn timer_request_waits_for_log_but_is_dropped_on_leader_change() {
 #[test]
 fn unbound_write_waits_for_the_request_timeout_unless_it_is_repeatable() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let [lost, login] = ["lost", "login"].map(|item| cluster.write(follower, item));
     cluster.kill(leader);
     cluster.advance(Duration::from_millis(6_900));
@@ -172,7 +178,8 @@ fn unbound_write_waits_for_the_request_timeout_unless_it_is_repeatable() {
 #[test]
 fn transferring_leader_returns_unproposed_writes() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let third = ids().into_iter().find(|&id| id != leader && id != follower).expect("three members");
     cluster.advance(Duration::from_millis(500));
     // One write is delayed until after the leader change. The other arrives during the transfer, when proposals are blocked.
@@ -201,7 +208,8 @@ fn transferring_leader_returns_unproposed_writes() {
 #[test]
 fn unbound_write_succeeds_if_a_former_leader_passes_it_on() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let third = ids().into_iter().find(|&id| id != leader && id != follower).expect("three members");
     cluster.advance(Duration::from_millis(500));
     let late = cluster.write(follower, "late");
@@ -216,7 +224,8 @@ fn unbound_write_succeeds_if_a_former_leader_passes_it_on() {
 #[test]
 fn replicated_forwarded_write_survives_leader_failure() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let third = ids().into_iter().find(|&id| id != leader && id != follower).expect("three members");
     // The entry reaches all members, but this leader's commit notification never reaches the follower.
     let token = cluster.write(follower, "kept");
@@ -238,7 +247,8 @@ fn replicated_forwarded_write_survives_leader_failure() {
 #[test]
 fn leader_disconnect_does_not_shorten_request_timeout() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.blocked_links.insert((follower, leader));
     let token = cluster.write(follower, "x");
     cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, cause: LinkLoss::Lost });
@@ -251,7 +261,8 @@ fn leader_disconnect_does_not_shorten_request_timeout() {
 #[test]
 fn batched_reads_see_committed_writes() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     let written = cluster.write(leader, "a");
     cluster.advance(Duration::from_millis(500));
     assert!(is_applied(cluster.response(leader, written)));
@@ -315,7 +326,8 @@ fn snapshot_is_chunked_and_compaction_keeps_tail() {
 #[test]
 fn follower_resumes_from_log_after_slow_snapshot_transfer() {
     let mut cluster = Cluster::new(&Options { snapshot_entries: 10, entries_kept: 3, ..Options::default() });
-    let (leader, lagging) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let lagging = cluster.follower();
     let write = |cluster: &mut Cluster, numbers: Range<u64>| {
         for number in numbers {
             cluster.write(leader, number.to_string());
@@ -329,7 +341,8 @@ fn follower_resumes_from_log_after_slow_snapshot_transfer() {
     let outgoing = std::mem::take(&mut cluster.members.get_mut(&leader).expect("member exists").outgoing_snapshots);
     let [(to, message)] = &outgoing[..] else { panic!("expected one snapshot: {outgoing:?}") };
     let Body::InstallSnapshot { snapshot } = &message.body else { panic!("expected a snapshot: {message:?}") };
-    let (snapshot, message) = (snapshot.clone(), message.clone());
+    let snapshot = snapshot.clone();
+    let message = message.clone();
     assert_eq!(*to, lagging);
 
     // Compactions of both the in-memory and the on-disk log become due while the snapshot is in flight.
@@ -378,7 +391,8 @@ fn undecodable_entry_stops_member() {
 #[test]
 fn transfer_requires_leader_and_reports_outcome() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.send_event(follower, Event::TransferLeadership { token: RequestToken(100), to: Some(leader) });
     cluster.send_event(leader, Event::TransferLeadership { token: RequestToken(101), to: Some(NodeId(9)) });
     assert_eq!(cluster.response(follower, RequestToken(100)), Some(&RequestResult::Rejected(Rejection::NotLeader)));
@@ -393,7 +407,8 @@ fn transfer_requires_leader_and_reports_outcome() {
 fn transfer_times_out_without_new_leader() {
     // All members are partitioned when the target is to campaign, so a leader may never emerge.
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.advance(Duration::from_millis(500));
     for id in ids() {
         cluster.isolate(id);

@@ -221,7 +221,8 @@ impl Member {
     fn run(&mut self, seconds: u64) -> Option<(u64, u64)> {
         let start = self.now;
         while self.now.since(start).as_secs() < seconds {
-            (self.now, self.committed) = (self.now + STEP, self.committed + 1);
+            self.now = self.now + STEP;
+            self.committed += 1;
             self.handle(Input::Timeout);
             if !self.is_hung {
                 self.command(ProtocolCommand::ProbeResponse);

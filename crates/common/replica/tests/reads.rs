@@ -14,7 +14,8 @@ const RESPONSES_PER_ITERATION: usize = 4;
 /// Returns a cluster that has committed one large item, and one of its followers.
 fn cluster(options: &Options) -> (Cluster, NodeId) {
     let mut cluster = Cluster::new(options);
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.write(leader, vec![7; ITEM_BYTES]);
     cluster.advance(Duration::from_millis(500));
     assert_eq!(cluster.items(follower).len(), 1);

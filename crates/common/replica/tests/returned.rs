@@ -8,7 +8,8 @@ use std::time::Duration;
 #[test]
 fn paused_leader_proposes_a_forwarded_change_when_it_resumes() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.advance(Duration::from_millis(500));
     let epoch = cluster.member(leader).replica.status().epoch;
 
@@ -31,7 +32,8 @@ fn paused_leader_proposes_a_forwarded_change_when_it_resumes() {
 #[test]
 fn returned_change_waits_for_the_next_leader_and_delays_no_write() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.advance(Duration::from_millis(500));
     let change = cluster.write(follower, "change");
     let (.., message) = cluster.in_flight.pop_front().expect("the change was forwarded");
@@ -69,7 +71,8 @@ fn status_reports_a_timeout_until_a_write_completes() {
 fn canceled_write_counts_as_a_timeout_only_after_a_long_wait() {
     for (waited_ms, counts) in [(100, false), (1_500, true)] {
         let mut cluster = Cluster::new(&Options::default());
-        let (leader, follower) = (cluster.leader(), cluster.follower());
+        let leader = cluster.leader();
+        let follower = cluster.follower();
         cluster.advance(Duration::from_millis(500));
         cluster.step(follower, Input::Disconnected { peer: leader, link: LinkKind::Peer, cause: LinkLoss::Lost });
 

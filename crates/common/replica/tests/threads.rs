@@ -30,7 +30,8 @@ fn leader_survives_busy_state_machines() {
 fn stale_proposal_is_forwarded_once() {
     for lag in [Duration::ZERO, Duration::from_millis(500)] {
         let mut cluster = Cluster::new(&Options::default());
-        let (old, new) = (cluster.leader(), cluster.follower());
+        let old = cluster.leader();
+        let new = cluster.follower();
         cluster.advance(Duration::from_millis(500));
         cluster.member(old).is_busy = true;
         cluster.step(old, Input::TransferLeadership { to: Some(new) });
@@ -97,7 +98,8 @@ fn process_pause_does_not_trigger_transfer() {
 #[test]
 fn hung_replica_triggers_transfer_after_minimum_timeout() {
     let mut cluster = Cluster::new(&Options { stall_timeout: Duration::from_millis(50), ..Options::default() });
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.member(leader).is_busy = true;
     cluster.advance(Duration::from_secs(19));
     assert_eq!(cluster.members[&leader].protocol.role(), Role::Leader);
@@ -111,7 +113,8 @@ fn hung_replica_triggers_transfer_after_minimum_timeout() {
 #[test]
 fn follower_reports_hung_replica_until_it_recovers() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.advance(Duration::from_secs(1));
     cluster.member(follower).is_busy = true;
     // Time without pending entries does not count.
@@ -131,7 +134,8 @@ fn follower_reports_hung_replica_until_it_recovers() {
 fn follower_under_backpressure_detects_hung_replica() {
     let stall_timeout = Duration::from_millis(50);
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 1 << 20, stall_timeout, ..Options::default() });
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.member(follower).is_busy = true;
     for _ in 0..4 {
         cluster.write(leader, vec![0; 900 << 10]);
@@ -147,7 +151,8 @@ fn follower_under_backpressure_detects_hung_replica() {
 #[test]
 fn process_pause_is_not_reported_as_hang() {
     let mut cluster = Cluster::new(&Options::default());
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.member(follower).is_busy = true;
     cluster.write(leader, "waits");
     cluster.advance(Duration::from_secs(1));
@@ -161,7 +166,8 @@ fn process_pause_is_not_reported_as_hang() {
 #[test]
 fn apply_backlog_triggers_backpressure() {
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 2 << 20, ..Options::default() });
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.advance(Duration::from_millis(500));
     cluster.member(follower).is_busy = true;
     for written in 0..6 {
@@ -179,12 +185,14 @@ fn apply_backlog_triggers_backpressure() {
 #[test]
 fn entries_count_as_backlog_during_incremental_apply() {
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 2 << 20, ..Options::default() });
-    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let leader = cluster.leader();
+    let follower = cluster.follower();
     cluster.advance(Duration::from_millis(500));
     cluster.member(follower).is_busy = true;
     cluster.write(leader, "long");
     cluster.advance(Duration::from_millis(200));
-    let (now, member) = (cluster.now, cluster.member(follower));
+    let now = cluster.now;
+    let member = cluster.member(follower);
     while let Some(event) = member.events.pop_front() {
         member.run_replica(now, event);
     }
@@ -199,7 +207,8 @@ fn entries_count_as_backlog_during_incremental_apply() {
 #[test]
 fn link_reports_count_as_backlog_until_consumed() {
     let mut cluster = Cluster::new(&Options { backlog_bytes_max: 64 << 10, ..Options::default() });
-    let (peer, follower) = (cluster.leader(), cluster.follower());
+    let peer = cluster.leader();
+    let follower = cluster.follower();
     cluster.member(follower).is_busy = true;
     for _ in 0..300 {
         cluster.step(follower, Input::Connected { peer, link: LinkKind::Peer, incarnation: 1 });
@@ -215,7 +224,8 @@ fn barrier_stays_ordered_while_log_is_full() {
     let mut cluster = Cluster::new(&Options::default());
     let leader = cluster.leader();
     cluster.advance(Duration::from_millis(500));
-    let (now, member) = (cluster.now, cluster.member(leader));
+    let now = cluster.now;
+    let member = cluster.member(leader);
     let open = member.protocol.state();
     let events = [
         Event::Report(ProtocolReport::State(ProtocolState { accepts_from: None, ..open })),
@@ -237,7 +247,8 @@ fn barrier_stays_ordered_while_log_is_full() {
 fn applied_report_is_awaited_only_if_a_write_or_read_waits_for_it() {
     for reads in [false, true] {
         let mut cluster = Cluster::new(&Options::default());
-        let (leader, follower) = (cluster.leader(), cluster.follower());
+        let leader = cluster.leader();
+        let follower = cluster.follower();
         cluster.advance(Duration::from_millis(500));
         cluster.member(follower).is_busy = true;
         cluster.write(leader, "first");

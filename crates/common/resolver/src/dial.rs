@@ -125,7 +125,8 @@ pub(crate) fn is_unavailable(error: &Error) -> bool {
 
 /// The addresses to try, in order: the current ones, then those of the last good answers.
 fn candidates(targets: &[Target], now: Instant) -> Vec<Candidate> {
-    let (mut current, mut stale) = (Vec::new(), Vec::new());
+    let mut current = Vec::new();
+    let mut stale = Vec::new();
     for Target { lookup, port } in targets {
         let result = lookup.result();
         let (list, addresses) = match result {

@@ -90,7 +90,8 @@ where
         latest.insert(key.clone(), lookup.clone());
         drop(latest);
 
-        let (query, running) = (self.query.clone(), lookup.clone());
+        let query = self.query.clone();
+        let running = lookup.clone();
         if let Err(error) = thread::Builder::new().name("lookup".to_owned()).spawn(move || running.finish(query(&key))) {
             lookup.finish(Err(LookupError::Failed(format!("cannot start a thread for a DNS lookup: {error}"))));
         }

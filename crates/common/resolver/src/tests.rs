@@ -171,7 +171,8 @@ async fn silent_name_does_not_block_the_next_target() {
 #[tokio::test]
 async fn host_is_recognized_while_dns_is_down_but_not_after_a_denial() {
     let (dns, resolver) = Dns::with_known_peer().await;
-    let (hosts, ip) = (["silent".to_owned(), "peer".to_owned()], OLD.parse().unwrap());
+    let hosts = ["silent".to_owned(), "peer".to_owned()];
+    let ip = OLD.parse().unwrap();
     dns.silence("peer");
     assert!(resolver.resolves_to(&hosts, ip).await);
 

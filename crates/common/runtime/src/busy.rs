@@ -13,7 +13,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Runs `work` on the current thread, and logs `description` if it is slow.
 pub fn log_if_slow<T>(description: impl Display, work: impl FnOnce() -> T) -> T {
-    let (description, start) = (description.to_string(), Instant::now());
+    let description = description.to_string();
+    let start = Instant::now();
     let step = description.clone();
     let result = with_progress_reports(
         SLOW_THRESHOLD,

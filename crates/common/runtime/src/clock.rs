@@ -83,13 +83,16 @@ impl ClockJumpDetector {
             return None;
         }
         // Sample again: the process may have been paused between the two reads.
-        let (before, wall, after) = (self.clock.now(), self::wall(), self.clock.now());
+        let before = self.clock.now();
+        let wall = self::wall();
+        let after = self.clock.now();
         let jump = offset_nanos(before, wall) - self.offset_nanos;
         if jump.abs() < JUMP_THRESHOLD_NANOS || after.since(before) > Duration::from_millis(50) {
             return None;
         }
         self.offset_nanos += jump;
-        let (direction, millis) = (if jump > 0 { "forward" } else { "back" }, jump.unsigned_abs() / 1_000_000);
+        let direction = if jump > 0 { "forward" } else { "back" };
+        let millis = jump.unsigned_abs() / 1_000_000;
         let event = Event::ClockJumped { forward: jump > 0, by_ms: u64::try_from(millis).unwrap_or(u64::MAX) };
         Some((event, format!("detected that the system clock jumped {direction} by {}.{:03} s", millis / 1_000, millis % 1_000)))
     }

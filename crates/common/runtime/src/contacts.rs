@@ -85,7 +85,8 @@ impl ContactTracker {
             self.contacts.remove(&peer)
         };
         if let Some(Contact { last_message_at, state: ContactState::Suspected | ContactState::Lost }) = previous {
-            let (peer, elapsed_ms) = ((self.name)(peer), millis(now.since(last_message_at)));
+            let peer = (self.name)(peer);
+            let elapsed_ms = millis(now.since(last_message_at));
             let text = format!("received a message from {peer} after {elapsed_ms} ms of silence");
             self.actions.push(ContactAction::Record(Event::ContactRestored { peer, elapsed_ms }, text));
         }
@@ -158,7 +159,8 @@ impl ContactTracker {
         }
         let is_overdue = exchanges_heartbeats(role, peer) || contact.state == ContactState::Suspected;
         if is_overdue {
-            let (name, elapsed_ms) = ((self.name)(peer), millis(now.since(contact.last_message_at)));
+            let name = (self.name)(peer);
+            let elapsed_ms = millis(now.since(contact.last_message_at));
             let text = format!("received no message from {name} for {elapsed_ms} ms");
             self.actions.push(ContactAction::Record(Event::ContactLost { peer: name, elapsed_ms }, text));
             self.contacts.insert(peer, Contact { state: ContactState::Lost, ..contact });

@@ -22,7 +22,8 @@ pub async fn probe_host(
     received_bytes: impl Fn() -> u64,
     report: impl Fn(ProbeOutcome),
 ) {
-    let (started, received_before) = (Instant::now(), received_bytes());
+    let started = Instant::now();
+    let received_before = received_bytes();
     let mut connect = pin!(async {
         cuts::wait_until_reachable(address).await;
         connect_once(address).await
@@ -61,11 +62,13 @@ mod tests {
     async fn timeout_is_not_reported_while_the_peer_sends_data() {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        let (address, _listener) = (socket.local_addr().unwrap(), socket.listen(0).unwrap());
+        let address = socket.local_addr().unwrap();
+        let _listener = socket.listen(0).unwrap();
         // With a full accept queue, the kernel drops further SYNs.
         let _queued = std::net::TcpStream::connect(address).unwrap();
         for (growth, expected) in [(0, &[ProbeOutcome::Unanswered][..]), (1, &[])] {
-            let (received, outcomes) = (RefCell::new(0), RefCell::new(Vec::new()));
+            let received = RefCell::new(0);
+            let outcomes = RefCell::new(Vec::new());
             let received_bytes = || received.replace_with(|bytes| *bytes + growth);
             probe_host(address, Duration::from_millis(10), received_bytes, |outcome| outcomes.borrow_mut().push(outcome)).await;
             assert_eq!(outcomes.take(), expected);

@@ -241,7 +241,8 @@ impl StorageStatus {
 impl RepairStatus {
     fn of(repair: &Record) -> RepairStatus {
         let Damage { component, file, detail } = repair.damage.clone();
-        let (component, finished) = (component.name().to_owned(), repair.state == State::Repaired);
+        let component = component.name().to_owned();
+        let finished = repair.state == State::Repaired;
         RepairStatus { started_unix_seconds: repair.unix_seconds, component, file, detail, finished }
     }
 }

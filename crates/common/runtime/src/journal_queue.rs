@@ -80,7 +80,8 @@ impl RepeatCounter {
         if now.duration_since(*last) > QUIET_PERIOD {
             *count = 0;
         }
-        (*count, *last) = (count.saturating_add(1), now);
+        *count = count.saturating_add(1);
+        *last = now;
         match *count {
             ..=UNTHROTTLED_REPEATS => Some(text.to_owned()),
             count if count.is_power_of_two() => Some(format!("{text} (seen {count} times so far)")),
@@ -194,7 +195,8 @@ mod tests {
 
     #[test]
     fn repeats_are_throttled_during_long_outage() {
-        let (mut repeats, start) = (RepeatCounter::default(), Instant::now());
+        let mut repeats = RepeatCounter::default();
+        let start = Instant::now();
         let record = |repeats: &mut RepeatCounter, text: &str, second| {
             repeats.throttle(&Event::Unknown, text, start + Duration::from_secs(second))
         };

@@ -98,7 +98,8 @@ mod tests {
     #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn peer_sees_the_source_address() {
-        let (listener, source) = (tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(), IpAddr::from([127, 0, 0, 9]));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let source = IpAddr::from([127, 0, 0, 9]);
         let _socket = connect_from(Some(source), listener.local_addr().unwrap()).await.unwrap();
         assert_eq!(listener.accept().await.unwrap().1.ip(), source);
     }

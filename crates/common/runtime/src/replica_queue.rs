@@ -103,7 +103,8 @@ mod tests {
             (true, &[false, true], true),
             (true, &[true, false], true),
         ] {
-            let ((sender, receiver), woken) = (channel(), Arc::new(Woken::default()));
+            let (sender, receiver) = channel();
+            let woken = Arc::new(Woken::default());
             let waker = Waker::from(woken.clone());
             let cx = Context::from_waker(&waker);
             assert!(!receiver.poll_ready(&cx, may_defer));

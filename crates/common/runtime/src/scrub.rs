@@ -139,7 +139,8 @@ mod tests {
 
     #[test]
     fn pauses_follow_the_settings() {
-        let (automatic, seconds) = (ScrubSettings::default(), Duration::from_secs);
+        let automatic = ScrubSettings::default();
+        let seconds = Duration::from_secs;
         assert_eq!([0, 60, 10_000].map(|pass| automatic.pause_after(seconds(pass), false)), [30, 1200, 86_400].map(seconds));
         let hourly = ScrubSettings { interval: Some(seconds(3600)), ..automatic };
         assert_eq!([false, true].map(|has_failed| hourly.pause_after(seconds(1), has_failed)), [3600, 30].map(seconds));

@@ -8,7 +8,8 @@ use tracing::{info, warn};
 
 /// Returns when the process may exit. The future from `execute` is dropped if its step times out.
 pub async fn run<F: Future<Output = ()>>(plan: ShutdownPlan, status: impl Fn() -> Status, execute: impl Fn(ShutdownStep) -> F) {
-    let (mut shutdown, start) = (Shutdown::new(plan), Instant::now());
+    let mut shutdown = Shutdown::new(plan);
+    let start = Instant::now();
     let mut poll = |is_step_finished| {
         let Status { role, pending, .. } = status();
         let view = ShutdownView { is_leader: role == Role::Leader, has_pending_requests: pending > 0, is_step_finished };
@@ -16,7 +17,8 @@ pub async fn run<F: Future<Output = ()>>(plan: ShutdownPlan, status: impl Fn() -
     };
     let mut next = poll(true);
     while let Some(step) = next.take().filter(|&step| step != ShutdownStep::Exit) {
-        let (mut running, mut is_finished) = (pin!(execute(step)), false);
+        let mut running = pin!(execute(step));
+        let mut is_finished = false;
         while next.is_none() {
             is_finished = timeout(Shutdown::POLL_INTERVAL, &mut running).await.is_ok();
             next = poll(is_finished);

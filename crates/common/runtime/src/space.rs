@@ -102,7 +102,8 @@ impl SpaceMonitor {
     fn run(&self, on_level: &dyn Fn(SpaceLevel), record: &dyn Fn(Event, String)) {
         let mut levels = vec![SpaceLevel::Enough; self.0.dirs.len()];
         while !self.is_stopped() {
-            let (mut interval, mut fullest) = (IDLE_INTERVAL, None);
+            let mut interval = IDLE_INTERVAL;
+            let mut fullest = None;
             for (number, ((dir, reserve), level)) in self.0.dirs.iter().zip(&mut levels).enumerate() {
                 let Some(before) = reserve.measure() else { continue };
                 let limits = SpaceLimits::new(before.total_bytes);

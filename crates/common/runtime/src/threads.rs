@@ -119,7 +119,8 @@ mod tests {
     async fn served_by(threads: &ClientThreads, count: usize) -> (Vec<String>, Vec<TcpStream>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (name_tx, mut name_rx) = mpsc::unbounded_channel();
-        let (mut names, mut clients) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut clients = Vec::new();
         for _ in 0..count {
             clients.push(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
             let name_tx = name_tx.clone();

@@ -59,7 +59,8 @@ mod tests {
 
     /// Counts the yields during 1000 time slices of work, where each yield takes `wait`.
     fn yields(wait: Duration) -> u32 {
-        let (clock, mut count) = (Cell::new(Instant::now()), 0);
+        let clock = Cell::new(Instant::now());
+        let mut count = 0;
         for _ in 0..10_000 {
             clock.update(|now| now + TIME_SLICE / 10);
             let yield_core = || {

@@ -352,14 +352,17 @@ impl Log {
             };
         };
         assert!(self.history.contains(*after), "log ends at {} and does not contain {after}", self.history.last());
-        let (mut hard_state, mut after, mut rest) = (persist.hard_state.as_ref(), *after, &entries[..]);
+        let mut hard_state = persist.hard_state.as_ref();
+        let mut after = *after;
+        let mut rest = &entries[..];
         loop {
             let (chunk, remaining) = rest.split_at(self.entries_per_record(rest));
             self.add_record(hard_state.take(), Some((after, chunk)))?;
             let (Some(last), false) = (chunk.last(), remaining.is_empty()) else {
                 return Ok(());
             };
-            (after, rest) = (last.position, remaining);
+            after = last.position;
+            rest = remaining;
         }
     }
 
@@ -415,7 +418,8 @@ impl Log {
         self.created = true;
         self.allocated = 0;
         self.pending.offset = 0;
-        let (identity, hard_state) = (self.identity, self.hard_state);
+        let identity = self.identity;
+        let hard_state = self.hard_state;
         Header {
             identity,
             segment: number,
@@ -435,7 +439,8 @@ impl Log {
         if self.pending.bytes.written() == 0 {
             return Ok(());
         }
-        let (from, end) = (self.pending.offset, self.pending.end());
+        let from = self.pending.offset;
+        let end = self.pending.end();
         self.zero_fill.record_write(end - from);
         if end + MARK_RESERVE_BYTES > self.allocated {
             self.allocated = self.zero_fill.end(end + MARK_RESERVE_BYTES);

@@ -62,7 +62,11 @@ mod tests {
     /// Returns the share of the log that was filled in advance, and the share of the syncs that extended the file.
     fn append(sync_sizes: impl Iterator<Item = u64>) -> (f64, f64) {
         let mut fill = ZeroFill::new(ZeroFill::DEFAULT_STEP_BYTES);
-        let (mut end, mut length, mut zeros, mut syncs, mut extensions) = (0, 0, 0, 0, 0);
+        let mut end = 0;
+        let mut length = 0;
+        let mut zeros = 0;
+        let mut syncs = 0;
+        let mut extensions = 0;
         for bytes in sync_sizes {
             fill.record_write(bytes);
             end += bytes;

@@ -82,7 +82,8 @@ fn large_compaction_does_not_block_writes() {
     for index in 1_001.. {
         append(&mut log, index);
         log.sync().unwrap();
-        let (pending, before) = (log.pending_removals(), disk.operations());
+        let pending = log.pending_removals();
+        let before = disk.operations();
         log.remove_next().unwrap();
         if pending == 0 {
             assert_eq!(disk.operations(), before);
@@ -169,7 +170,8 @@ fn is_compaction_of(state: &State, recovered: &State, checkpoint: Position) -> b
 /// Runs random writes, compactions and resets, with power failures.
 fn run_scenario(seed: u64) {
     let mut disk = MemoryDisk::new();
-    let (mut writer, mut rng) = (Writer::new(seed), Rng::new(!seed));
+    let mut writer = Writer::new(seed);
+    let mut rng = Rng::new(!seed);
     let mut log = create_log(&disk);
     // Models the state machine's durable position, which power failures never affect.
     let mut checkpoint = Position::ZERO;
@@ -201,7 +203,8 @@ fn run_scenario(seed: u64) {
                         checkpoint = Position::new(state.hard_state.epoch + 1, state.last().index + 10);
                         state = State { base: checkpoint, entries: Vec::new(), ..state.clone() };
                         state.hard_state.committed = state.hard_state.committed.max(checkpoint.index);
-                        (state.hard_state.epoch, state.hard_state.vote) = (checkpoint.epoch, None);
+                        state.hard_state.epoch = checkpoint.epoch;
+                        state.hard_state.vote = None;
                         durable = state.clone();
                         possible = vec![durable.clone()];
                         log.reset_to(checkpoint)?;

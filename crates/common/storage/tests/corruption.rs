@@ -25,7 +25,8 @@ fn log(seed: u64, bytes: usize, options: LogOptions) -> (MemoryDisk, State) {
     let disk = MemoryDisk::new();
     disk.create_dir("").unwrap();
     let mut log = Log::create(&disk.disk(), options, IDENTITY, Position::ZERO, HardState::default()).unwrap();
-    let (mut writer, mut state) = (Writer::new(seed), State::new());
+    let mut writer = Writer::new(seed);
+    let mut state = State::new();
     let mut written = 0;
     while written < bytes {
         let mut batch = Vec::new();
@@ -142,7 +143,9 @@ fn corruption_is_detected_or_harmless_in_small_log() {
 fn corruption_is_detected_or_harmless_in_16_mib_log() {
     let options = LogOptions { segment_bytes: 1 << 20, preallocate_bytes: 64 << 10, record_bytes: 64 << 10 };
     let (disk, state) = log(16, 16 << 20, options);
-    let (count, detected, failed) = (AtomicUsize::new(0), AtomicUsize::new(0), AtomicUsize::new(0));
+    let count = AtomicUsize::new(0);
+    let detected = AtomicUsize::new(0);
+    let failed = AtomicUsize::new(0);
     let mut sectors = sectors(&disk);
     if let Ok(seed) = std::env::var("QUORATE_SECTORS_SEED") {
         sectors = sectors.into_iter().skip(seed.parse::<usize>().unwrap() % 11).step_by(11).collect();
@@ -150,8 +153,12 @@ fn corruption_is_detected_or_harmless_in_16_mib_log() {
     let threads = thread::available_parallelism().map_or(1, usize::from);
     thread::scope(|scope| {
         for shard in 0..threads {
-            let (disk, state, sectors) = (&disk, &state, &sectors);
-            let (count, detected, failed) = (&count, &detected, &failed);
+            let disk = &disk;
+            let state = &state;
+            let sectors = &sectors;
+            let count = &count;
+            let detected = &detected;
+            let failed = &failed;
             scope.spawn(move || {
                 for (path, sector) in sectors.iter().skip(shard).step_by(threads) {
                     for corruption in [Corruption::BitFlip, Corruption::Zeroed] {
@@ -167,7 +174,9 @@ fn corruption_is_detected_or_harmless_in_16_mib_log() {
             });
         }
     });
-    let (count, detected, failed) = (count.into_inner(), detected.into_inner(), failed.into_inner());
+    let count = count.into_inner();
+    let detected = detected.into_inner();
+    let failed = failed.into_inner();
     println!("{count} corrupted logs: {detected} detected, {} harmless, 0 silent; {failed} reads failed", count - detected);
 }
 

@@ -51,11 +51,13 @@ fn intermittent_damage_counts_toward_the_limit() {
 #[test]
 fn a_corrupt_history_yields_only_genuine_records() {
     let dir = tempfile::tempdir().unwrap();
-    let (disk, path) = (Disk::real(dir.path()), dir.path().join(repair::FILE));
+    let disk = Disk::real(dir.path());
+    let path = dir.path().join(repair::FILE);
     for _ in 0..3 {
         repair::rewritten(&disk, &Damage::new(Component::Log, "a\tb", "c\nd"), NOW).unwrap();
     }
-    let (genuine, bytes) = (repair::history(&disk), fs::read(&path).unwrap());
+    let genuine = repair::history(&disk);
+    let bytes = fs::read(&path).unwrap();
     assert_eq!(genuine.len(), 3);
     for at in 0..bytes.len() {
         fs::write(&path, [&bytes[..at], &[bytes[at] ^ 1], &bytes[at + 1..]].concat()).unwrap();

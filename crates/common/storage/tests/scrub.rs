@@ -12,7 +12,8 @@ fn scrubber() -> Scrubber<'static> {
 
 fn filled_log(disk: &Disk) -> Log {
     let mut log = Log::create(disk, SMALL, IDENTITY, Position::ZERO, HardState::default()).unwrap();
-    let (mut state, mut writer) = (State::new(), Writer::new(1));
+    let mut state = State::new();
+    let mut writer = Writer::new(1);
     while disk.list("log").unwrap().len() < 4 {
         let persist = writer.next(&state, 0);
         state.apply(&persist);
@@ -93,7 +94,8 @@ fn scrub_finds_a_corrupt_truncated_or_missing_segment() {
 #[test]
 fn scrub_rewrites_a_corrupt_summary() {
     let dir = tempfile::tempdir().unwrap();
-    let (mut log, path) = (filled_log(&Disk::real(dir.path())), dir.path().join(storage::LOG_SUMMARY));
+    let mut log = filled_log(&Disk::real(dir.path()));
+    let path = dir.path().join(storage::LOG_SUMMARY);
     let original = fs::read(&path).unwrap();
     assert_eq!(log.scrub_summary().unwrap(), None);
     fs::write(&path, "corrupt").unwrap();
@@ -106,7 +108,8 @@ fn scrub_ignores_segments_that_the_log_removes_meanwhile() {
     let dir = tempfile::tempdir().unwrap();
     let disk = Disk::real(dir.path());
     let mut log = filled_log(&disk);
-    let (plan, last) = (log.plan_scrub(), log.last());
+    let plan = log.plan_scrub();
+    let last = log.last();
     log.compact(last.index, &DurablePosition::assume_durable(last)).unwrap();
     remove_compacted(&mut log).unwrap();
     assert_eq!(disk.list("log").unwrap().len(), 1);

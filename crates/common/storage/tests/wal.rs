@@ -18,7 +18,8 @@ fn writes_are_readable_before_and_after_reopen() {
     for seed in 0..200 {
         let disk = MemoryDisk::new();
         let mut log = create(&disk);
-        let (mut writer, mut state) = (Writer::new(seed), State::new());
+        let mut writer = Writer::new(seed);
+        let mut state = State::new();
         for _ in 0..60 {
             let persist = writer.next(&state, 0);
             state.apply(&persist);
@@ -64,7 +65,8 @@ fn large_entries_are_written_once_and_small_ones_wait_for_few_zeros() {
 fn run_scenario(seed: u64, failures: usize) {
     let mut disk = MemoryDisk::new();
     let mut log = create(&disk);
-    let (mut writer, mut rng) = (Writer::new(seed), Rng::new(!seed));
+    let mut writer = Writer::new(seed);
+    let mut rng = Rng::new(!seed);
     let mut durable = State::new();
     for _ in 0..failures {
         // The valid outcomes of the next recovery: the last synced state or any later one.
@@ -126,7 +128,8 @@ fn power_failure_neither_loses_nor_fabricates_data() {
 
 /// Returns a single-entry append that encodes to 64 bytes.
 fn append(epoch: u64, index: u64) -> Persist {
-    let (position, after) = (Position::new(epoch, index), Position::new(1, index - 1));
+    let position = Position::new(epoch, index);
+    let after = Position::new(1, index - 1);
     let entry = Entry { position, kind: EntryKind::Command, data: Bytes::from(format!("{epoch:06}")) };
     let append = Append { after: if index == 1 { Position::ZERO } else { after }, entries: vec![entry] };
     Persist { ticket: Ticket(0), hard_state: None, append: Some(append) }
@@ -220,7 +223,8 @@ fn concurrent_reader_never_mixes_truncated_and_new_entries() {
                 }
             }
         });
-        let (mut writer, mut state) = (Writer::new(11), State::new());
+        let mut writer = Writer::new(11);
+        let mut state = State::new();
         for _ in 0..2_000 {
             let persist = writer.next(&state, 0);
             state.apply(&persist);

@@ -183,7 +183,8 @@ fn entries_after_the_corruption_can_be_salvaged_until_they_are_recovered() {
 fn flipped_bit_in_the_last_record_is_no_torn_write() {
     let (disk, mut log) = open_log();
     append(&mut log, Position::new(2, 40), 2, 0);
-    let (failed, path) = (disk.after_the_worst_power_failure(), disk.files("log").pop().unwrap());
+    let failed = disk.after_the_worst_power_failure();
+    let path = disk.files("log").pop().unwrap();
     let bytes = failed.bytes(&path);
     let data = bytes.windows(6).position(|window| window == b"<2.41>").unwrap();
     // This includes the record's header.

@@ -34,7 +34,8 @@ impl Certificate {
 
     /// The DNS names and IP addresses among the subject alternative names.
     pub(crate) fn hosts(&self) -> (Vec<String>, Vec<IpAddr>) {
-        let (mut names, mut addresses) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut addresses = Vec::new();
         for name in self.x509.subject_alt_names().iter().flatten() {
             names.extend(name.dnsname().map(str::to_owned));
             addresses.extend(name.ipaddress().and_then(address));

@@ -61,7 +61,8 @@ impl ProtocolSettings {
                 ));
             }
         }
-        let (tls12_enabled, tls13_enabled) = (min != "TLS1.3", max != "TLS1.2");
+        let tls12_enabled = min != "TLS1.3";
+        let tls13_enabled = max != "TLS1.2";
         if !tls12_enabled && !tls13_enabled {
             return invalid(format!("min version ({min}) is greater than max version ({max})"));
         }

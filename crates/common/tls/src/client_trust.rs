@@ -38,7 +38,8 @@ impl ClientTrust {
         let connections =
             self.connections.get_or_init(|| OpenConnections::monitor(&self.verifier, |verifier| Some(verifier.clone()), thread));
 
-        let (verifier, chain) = (self.verifier.clone(), session.peer_chain());
+        let verifier = self.verifier.clone();
+        let chain = session.peer_chain();
         let verify = async move {
             let result = verifier.get().verify(chain, None);
             // Clear the errors from failed candidate paths, so they are not mistaken for connection errors.

@@ -57,7 +57,8 @@ impl TlsContext {
             builder.set_options(SslOptions::NO_TICKET);
             builder.set_num_tickets(0)?;
         }
-        let (policy, protocols) = (settings.policy, settings.application_protocols);
+        let policy = settings.policy;
+        let protocols = settings.application_protocols;
         builder.set_servername_callback(move |ssl, _| match ssl.servername_raw(NameType::HOST_NAME) {
             Some(name) if !policy.accepts_server_name(name) => Err(SniError::ALERT_FATAL),
             _ => Ok(()),

@@ -111,7 +111,8 @@ impl SigningKey {
         }
         let signature = signer.sign_oneshot_to_vec(message)?;
         let Scheme::Ecdsa(hash) = self.scheme else { return Ok(signature) };
-        let (pair, length) = (EcdsaSig::from_der(&signature)?, i32::from(hash.curve().1));
+        let pair = EcdsaSig::from_der(&signature)?;
+        let length = i32::from(hash.curve().1);
         Ok([pair.r().to_vec_padded(length)?, pair.s().to_vec_padded(length)?].concat())
     }
 }

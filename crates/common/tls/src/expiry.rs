@@ -46,7 +46,8 @@ impl ExpiryMonitor {
         let monitor = ExpiryMonitor(Arc::new(Monitored { client: client.transpose()?, server, read_at: Mutex::default() }));
         let shared = Arc::downgrade(&monitor.0);
         // The initial warnings are logged with the configuration warnings.
-        let (mut logged, mut logged_at) = (monitor.0.warnings(), Instant::now());
+        let mut logged = monitor.0.warnings();
+        let mut logged_at = Instant::now();
         let task = async move {
             loop {
                 sleep(CHECK_INTERVAL).await;
@@ -55,7 +56,8 @@ impl ExpiryMonitor {
                 let warnings = monitored.warnings();
                 if warnings != logged || logged_at.elapsed() >= REPEAT_INTERVAL {
                     warnings.iter().for_each(|warning| warn!("{warning}"));
-                    (logged, logged_at) = (warnings, Instant::now());
+                    logged = warnings;
+                    logged_at = Instant::now();
                 }
             }
         };

@@ -36,7 +36,9 @@ mod tests {
         let frame = |length: u32| [&length.to_be_bytes()[..], &vec![0xff; length as usize]].concat();
         let stream = [3, 0, 300, 1].map(frame).concat();
         for chunk_bytes in 1..=stream.len() {
-            let (mut cursor, mut position, mut boundaries) = (FrameCursor::default(), 0, Vec::new());
+            let mut cursor = FrameCursor::default();
+            let mut position = 0;
+            let mut boundaries = Vec::new();
             for mut chunk in stream.chunks(chunk_bytes) {
                 while !chunk.is_empty() {
                     let passed = cursor.advance(chunk);

@@ -11,7 +11,8 @@ use tokio::time::timeout;
 
 /// Whether a certificate matches the peer's address, directly or through DNS.
 pub(crate) async fn check_address(settings: &Settings, certificate: &Certificate, address: IpAddr) -> Result<bool> {
-    let (policy, address) = (settings.policy, address.to_canonical());
+    let policy = settings.policy;
+    let address = address.to_canonical();
     // In etcd, a certificate without hosts matches any address.
     if policy == Policy::Go && certificate.hosts() == Default::default() || policy.matches_host(certificate, &address.to_string())
     {
@@ -38,7 +39,8 @@ impl Policy {
     }
 
     pub(crate) fn matches(self, pattern: &str, host: &str) -> bool {
-        let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
+        let pattern = pattern.to_ascii_lowercase();
+        let host = host.to_ascii_lowercase();
         if pattern == host {
             return !host.is_empty();
         }

@@ -56,7 +56,8 @@ impl Service<Uri> for HttpConnector {
         let is_unix = matches!(uri.scheme_str(), Some("unix" | "unixs"));
         let socket_path = if is_unix { uri.authority().map(ToString::to_string) } else { None };
         let host = uri.host().unwrap_or_default().to_owned();
-        let (tcp, tls) = (self.tcp, self.tls.clone());
+        let tcp = self.tcp;
+        let tls = self.tls.clone();
         Box::pin(async move {
             let socket = match socket_path {
                 Some(socket_path) => connect_unix(&socket_path).await?,

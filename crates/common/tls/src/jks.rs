@@ -63,7 +63,8 @@ fn decrypt_key(encrypted: &[u8], password: &[u8]) -> Option<Vec<u8>> {
     let (_, encrypted) = <&[u8]>::from_der(data).ok()?;
     let (salt, rest) = encrypted.split_at_checked(DIGEST_BYTES)?;
     let (ciphertext, digest) = rest.split_at_checked(rest.len().checked_sub(DIGEST_BYTES)?)?;
-    let (mut keystream, mut key) = (salt.to_vec(), Vec::with_capacity(ciphertext.len()));
+    let mut keystream = salt.to_vec();
+    let mut key = Vec::with_capacity(ciphertext.len());
     for chunk in ciphertext.chunks(DIGEST_BYTES) {
         keystream = sha1(&[password, &keystream]);
         key.extend(chunk.iter().zip(&keystream).map(|(ciphertext, mask)| ciphertext ^ mask));

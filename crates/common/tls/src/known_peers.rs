@@ -35,7 +35,8 @@ impl KnownPeers {
 
 /// Unlike a comparison of the whole certificates, this also holds while a shared certificate is being renewed.
 fn has_same_names(first: &Certificate, second: &Certificate) -> bool {
-    let (first, second) = (first.fields(), second.fields());
+    let first = first.fields();
+    let second = second.fields();
     let (Ok(first_names), Ok(second_names)) = (first.subject_alternative_name(), second.subject_alternative_name()) else {
         return false;
     };

@@ -65,7 +65,8 @@ impl Policy {
     }
 
     fn check_at(self, path: &[&Certificate], depth: usize, usage: Usage) -> Result<(), PathError> {
-        let (fields, is_anchor) = (path[depth].fields(), depth + 1 == path.len());
+        let fields = path[depth].fields();
+        let is_anchor = depth + 1 == path.len();
         check_key(path[depth], self)?;
         if !is_anchor {
             check_signature(path[depth], self)?;
@@ -164,7 +165,8 @@ fn check_for_java(fields: &X509Certificate<'_>, below: &[&Certificate], usage: U
 /// Java applies host constraints to the common name if there is no alternative name of the same type.
 fn permits_common_name(issuer: &X509Certificate<'_>, certificate: &Certificate) -> bool {
     let (Ok(Some(constraints)), Some(name)) = (issuer.name_constraints(), certificate.common_name()) else { return true };
-    let (permitted, excluded) = (&constraints.value.permitted_subtrees, &constraints.value.excluded_subtrees);
+    let permitted = &constraints.value.permitted_subtrees;
+    let excluded = &constraints.value.excluded_subtrees;
     let (names, addresses) = certificate.hosts();
     if name.parse::<IpAddr>().is_ok() {
         return !addresses.is_empty()

@@ -89,7 +89,8 @@ impl<T> Reloading<T> {
     fn replace(&self, state: &mut State<T>, part: Part, files: LoadedTlsFiles) -> Result<(), TlsSetupError> {
         if files != state.files {
             let value = (self.build)(&self.settings, &files).inspect_err(|_| drop(state.rejected.insert(part, files.clone())))?;
-            (state.value, state.files) = (Arc::new(value), files);
+            state.value = Arc::new(value);
+            state.files = files;
             let path = state.files.identity.as_ref().map_or(String::new(), |(own, _)| own.path.display().to_string());
             info!(path, part = part.name(), "reloaded TLS certificates");
         }

@@ -33,7 +33,8 @@ impl VerifiedPeerCertificate {
 
 /// Formats one attribute, such as `CN=alice`.
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
-    let (id, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
+    let id = attribute.attr_type().to_id_string();
+    let value = attribute.attr_value();
     let text = match value.tag() {
         Tag::Utf8String => str::from_utf8(value.data).ok().map(str::to_owned),
         Tag::BmpString => BmpString::try_from(value.clone()).ok().map(|text| text.string()),

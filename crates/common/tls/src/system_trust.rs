@@ -70,7 +70,9 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let pem = |name| Issuer::new(name, Duration::from_secs(60)).unwrap().issued.certificate;
         let corrupt = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n";
-        let (bundle, directory, first) = (root.path().join("bundle"), root.path().join("certs"), pem("first"));
+        let bundle = root.path().join("bundle");
+        let directory = root.path().join("certs");
+        let first = pem("first");
         fs::create_dir(&directory).unwrap();
         fs::write(&bundle, format!("{corrupt}{first}")).unwrap();
         fs::write(directory.join("site.crt"), first + &pem("second")).unwrap();
@@ -84,7 +86,8 @@ mod tests {
 
     #[test]
     fn java_prefers_jssecacerts() {
-        let (home, mut stores) = (tempfile::tempdir().unwrap(), JAVA_STORES.into_iter());
+        let home = tempfile::tempdir().unwrap();
+        let mut stores = JAVA_STORES.into_iter();
         fs::create_dir_all(home.path().join("lib/security")).unwrap();
         for name in ["site", "public"] {
             let pem = Issuer::new(name, Duration::from_secs(60)).unwrap().issued.certificate;

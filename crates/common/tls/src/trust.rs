@@ -77,7 +77,8 @@ impl TrustStore {
         trusted: &Certificate,
         usage: Usage,
     ) -> Result<(), Rejection> {
-        let (leaf, anchor) = (&presented[0], self.anchor(trusted, child)?);
+        let leaf = &presented[0];
+        let anchor = self.anchor(trusted, child)?;
         // OpenSSL prefers the first candidate, so `child` wins over a cross-signed twin.
         let untrusted: Vec<&Certificate> = [child].into_iter().chain(&presented[1..]).collect();
         let path = if child == leaf && resembles_self_signed(leaf, trusted) {
@@ -94,7 +95,8 @@ impl TrustStore {
     ///
     /// Java ignores an anchor's validity and constraints. Go enforces them, but treats the authority key identifier as a hint.
     fn anchor(&self, trusted: &Certificate, child: &Certificate) -> Result<X509, ErrorStack> {
-        let (original, fields) = (&trusted.x509, trusted.fields());
+        let original = &trusted.x509;
+        let fields = trusted.fields();
         if self.policy == Policy::Go && is_issuer_candidate(original, &child.x509) {
             return Ok(original.clone());
         }

@@ -34,7 +34,8 @@ impl ChainValidity {
 
     /// Describes a chain that is not currently valid, or that expires within 14 days.
     pub(crate) fn warning(&self) -> Option<String> {
-        let (ChainValidity { path, not_before, not_after, .. }, now) = (self, ASN1Time::now());
+        let ChainValidity { path, not_before, not_after, .. } = self;
+        let now = ASN1Time::now();
         let problem = if *not_after < now {
             format!("expired on {}, so peers will reject it; renew it", date(*not_after))
         } else if *not_before > now {

@@ -93,7 +93,8 @@ impl Verifier {
             AllowedNames::Hosts(hosts) if !hosts.iter().any(|host| self.policy.matches_host(leaf, host)) => ("hosts", hosts),
             AllowedNames::Any | AllowedNames::CommonNames(_) | AllowedNames::Hosts(_) => return Ok(()),
         };
-        let (name, (hosts, addresses)) = (leaf.common_name().unwrap_or_default(), leaf.hosts());
+        let name = leaf.common_name().unwrap_or_default();
+        let (hosts, addresses) = leaf.hosts();
         Err(Rejection::new(format!(
             "client certificate authentication failed: the certificate is valid, but its common name {name:?} and hosts \
              {hosts:?} {addresses:?} match none of the allowed {kind}: {}",

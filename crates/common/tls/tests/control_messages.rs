@@ -33,13 +33,17 @@ impl RawClient {
     }
 
     fn record(&mut self, content_type: u8, content: &[u8]) -> Vec<u8> {
-        let (key, mut nonce, mut tag) = (self.expand("key", 16), self.expand("iv", 12), [0; 16]);
+        let key = self.expand("key", 16);
+        let mut nonce = self.expand("iv", 12);
+        let mut tag = [0; 16];
         nonce[11] ^= self.sequence;
         self.sequence += 1;
-        let (header, inner) = ([DATA, 3, 3, 0, content.len() as u8 + 17], [content, &[content_type]].concat());
+        let header = [DATA, 3, 3, 0, content.len() as u8 + 17];
+        let inner = [content, &[content_type]].concat();
         let encrypted = encrypt_aead(Cipher::aes_128_gcm(), &key, Some(&nonce), &header, &inner, &mut tag).unwrap();
         if content == KEY_UPDATE {
-            (self.secret, self.sequence) = (self.expand("traffic upd", 32), 0);
+            self.secret = self.expand("traffic upd", 32);
+            self.sequence = 0;
         }
         [&header[..], &encrypted, &tag].concat()
     }

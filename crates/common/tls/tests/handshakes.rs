@@ -126,7 +126,8 @@ async fn server_enforces_allowed_names_and_addresses() {
     let connector = |name: &str, hosts: &[&str]| {
         Connector::new(settings_with(pki.issue(name, hosts), pki.ca_file()), None).expect("create connector")
     };
-    let (alice, bob) = (connector("alice", &["a.example"]), connector("bob", &["127.0.0.9"]));
+    let alice = connector("alice", &["a.example"]);
+    let bob = connector("bob", &["127.0.0.9"]);
     for allowed in [AllowedNames::CommonNames(vec!["alice".to_owned()]), AllowedNames::Hosts(vec!["a.example".to_owned()])] {
         let server = acceptor(Settings { allowed, ..settings_with(identity.clone(), pki.ca_file()) });
         assert!(handshake(&server, &alice, "127.0.0.1").await.0.is_ok());
@@ -146,12 +147,14 @@ async fn server_enforces_allowed_names_and_addresses() {
 
 #[tokio::test]
 async fn valid_files_reload_at_next_handshake() {
-    let (old, new) = (Pki::new(), Pki::new());
+    let old = Pki::new();
+    let new = Pki::new();
     let identity = old.issue("server", &["127.0.0.1"]);
     let server = acceptor(settings_with(identity.clone(), old.ca_file()));
     let client =
         |pki: &Pki| Connector::new(settings_with(pki.issue("alice", &[]), pki.ca_file()), None).expect("create connector");
-    let (before, after) = (client(&old), client(&new));
+    let before = client(&old);
+    let after = client(&new);
     assert!(handshake(&server, &before, "127.0.0.1").await.1.is_ok());
 
     let copy = |from: &Path, to: &Path| fs::copy(from, to).map(drop).expect("copy file");
@@ -177,7 +180,8 @@ fn setup_errors_name_file_and_problem() {
     let pki = Pki::new();
     let identity = pki.issue("server", &["127.0.0.1"]);
     let read = |path: &Path| fs::read_to_string(path).expect("read file");
-    let (certificate, key) = (read(&identity.certificate), read(&identity.key));
+    let certificate = read(&identity.certificate);
+    let key = read(&identity.key);
     let load = |certificate: &str, key: &str| {
         fs::write(&identity.certificate, certificate).expect("write certificate");
         fs::write(&identity.key, key).expect("write key");
@@ -197,7 +201,8 @@ fn setup_errors_name_file_and_problem() {
     let legacy_encrypted = "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\nAAAA\n-----END RSA PRIVATE KEY-----\n";
     let reversed_chain = format!("{}{certificate}", read(&pki.path("ca.pem")));
     let corrupt = certificate.replace("MII", "MI-");
-    let (certificate, key) = (certificate.as_str(), key.as_str());
+    let certificate = certificate.as_str();
+    let key = key.as_str();
     for (certificate, key, file, expected) in [
         (certificate, other.as_str(), "server-key.pem", "private key does not match the certificate in"),
         (reversed_chain.as_str(), key, "server-key.pem", "the first of several in that file"),
@@ -301,7 +306,8 @@ async fn write_timeout_is_reported_despite_silent_peer() {
         server.accept(socket, from.ip(), StalledSocket).await
     };
     let (silent, accepted) = tokio::join!(client_task, server_task);
-    let (_silent, (mut stream, _)) = (silent.expect("client connects"), accepted.expect("server accepts"));
+    let _silent = silent.expect("client connects");
+    let (mut stream, _) = accepted.expect("server accepts");
     let written = async {
         stream.write_all(b"!").await?;
         stream.flush().await
@@ -326,7 +332,8 @@ async fn ca_expiry_is_that_of_the_issuer_or_else_of_the_longest_lived_ca() {
 
 #[tokio::test]
 async fn unusable_key_pair_keeps_its_expiry_and_does_not_hold_up_the_cas() {
-    let (pki, other) = (Pki::new(), Pki::new());
+    let pki = Pki::new();
+    let other = Pki::new();
     let identity = pki.issue("server", &["127.0.0.1"]);
     let client = Connector::new(settings_with(pki.issue("alice", &[]), other.ca_file()), None).unwrap();
     fs::copy(pki.path("ca.pem"), pki.path("clients.pem")).unwrap();
@@ -374,7 +381,8 @@ fn write_crl(path: &Path, revoked: &CertificateAndKeyPaths) {
         serial.insert(0, 0);
     }
 
-    let (ed25519, time) = (der(0x30, &[&[6, 3, 0x2b, 0x65, 0x70]]), der(0x17, &[b"250101000000Z"]));
+    let ed25519 = der(0x30, &[&[6, 3, 0x2b, 0x65, 0x70]]);
+    let time = der(0x17, &[b"250101000000Z"]);
     let entry = der(0x30, &[&der(2, &[&serial]), &time]);
     let list = der(0x30, &[&ed25519, &der(0x30, &[]), &time, &der(0x30, &[&entry])]);
     fs::write(path, der(0x30, &[&list, &ed25519, &der(3, &[&[0]])])).expect("write CRL");
@@ -393,7 +401,8 @@ async fn revoked_certificate_loses_its_open_connections() {
     };
     let server = acceptor(settings(&own));
     let clients = [&alice, &bob].map(|identity| Connector::new(settings(identity), HandshakeThread::start("test").ok()).unwrap());
-    let (mut revoked, mut other) = (connect(&server, &clients[0]).await, connect(&server, &clients[1]).await);
+    let mut revoked = connect(&server, &clients[0]).await;
+    let mut other = connect(&server, &clients[1]).await;
 
     // An unusable CA file ends no connection, and does not delay the CRL.
     fs::write(pki.path("ca.pem"), "").unwrap();
@@ -408,7 +417,8 @@ async fn revoked_certificate_loses_its_open_connections() {
 
 #[tokio::test]
 async fn removed_ca_loses_its_open_connections() {
-    let (kept, removed) = (Pki::new(), Pki::new());
+    let kept = Pki::new();
+    let removed = Pki::new();
     let bundle = kept.path("bundle.pem");
     fs::write(&bundle, [&kept, &removed].map(|pki| pki.issuer.issued.certificate.as_str()).concat()).unwrap();
     let server = acceptor(settings_with(kept.issue("server", &["127.0.0.1"]), Some(bundle.clone())));

@@ -44,8 +44,8 @@ fn acceptor(settings: Settings) -> Result<Acceptor, TlsSetupError> {
 async fn connect(settings: &Settings) -> (EncryptedSocket, EncryptedSocket) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("bind");
     let remote = listener.local_addr().expect("local address");
-    let (acceptor, connector) =
-        (acceptor(settings.clone()).expect("create acceptor"), Connector::new(settings.clone(), None).expect("create connector"));
+    let acceptor = acceptor(settings.clone()).expect("create acceptor");
+    let connector = Connector::new(settings.clone(), None).expect("create connector");
     let server_task = async {
         let (socket, from) = listener.accept().await.expect("accept");
         acceptor.secure(socket, from.ip()).await.expect("server handshake")
@@ -70,7 +70,8 @@ async fn loads_every_store_format() {
 #[tokio::test]
 async fn store_format_is_detected_by_content() {
     let directory = tempfile::tempdir().unwrap();
-    let (key_store, trust_store) = (directory.path().join("own.jks"), directory.path().join("trusted.p12"));
+    let key_store = directory.path().join("own.jks");
+    let trust_store = directory.path().join("trusted.p12");
     std::fs::copy(fixture("server.p12"), &key_store).unwrap();
     std::fs::copy(fixture("trusted.jks"), &trust_store).unwrap();
     connect(&settings(&key_store, &trust_store, "secret")).await;
@@ -140,7 +141,8 @@ async fn buffered_data_is_flushed_in_background() {
         end.shutdown_write();
     };
     let read = async |end: &EncryptedSocket| {
-        let (mut buffer, mut read) = (vec![0; 50_000], 0);
+        let mut buffer = vec![0; 50_000];
+        let mut read = 0;
         loop {
             std::future::poll_fn(|context| end.poll_read_ready(context)).await.expect("socket is open");
             match end.try_read(&mut buffer) {
@@ -159,7 +161,8 @@ async fn buffered_data_is_flushed_in_background() {
 #[test]
 fn new_password_does_not_lock_the_store_that_stays_in_use() {
     let dir = tempfile::tempdir().unwrap();
-    let (key_store, password) = (dir.path().join("server.pem"), dir.path().join("password"));
+    let key_store = dir.path().join("server.pem");
+    let password = dir.path().join("password");
     std::fs::copy(fixture("server.pem"), &key_store).unwrap();
     std::fs::write(&password, "secret").unwrap();
     let mut settings = settings(&key_store, &fixture("trusted.jks"), "");

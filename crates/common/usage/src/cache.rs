@@ -78,7 +78,8 @@ impl<T> Cache<T> {
         requester: Requester,
     ) -> (Response<Arc<T>>, Option<Job<T>>) {
         let mut state = lock(&self.0);
-        let (mut response, mut due) = (Response { result: None, age_ms: 0, refresh_in_ms: 0 }, state.next_job);
+        let mut response = Response { result: None, age_ms: 0, refresh_in_ms: 0 };
+        let mut due = state.next_job;
         if let Some((record, result)) = state.entries.iter().find(|(record, _)| record.key == key) {
             if record.version == version {
                 return (Response::current(result.clone()), None);
@@ -96,7 +97,8 @@ impl<T> Cache<T> {
         }
         response.refresh_in_ms = due.since(now).as_millis() as u64;
         let job = (!state.is_running && now >= due).then(|| {
-            (state.is_running, state.is_awaited) = (true, false);
+            state.is_running = true;
+            state.is_awaited = false;
             Job { state: self.0.clone(), record: JobRecord { key, version, started: now, cost: Duration::ZERO } }
         });
         state.is_awaited |= requester == Requester::Top || requester == Requester::Status && response.result.is_none();
@@ -125,8 +127,10 @@ impl<T> Job<T> {
 
 impl<T> Drop for Job<T> {
     fn drop(&mut self) {
-        let (mut state, cost) = (lock(&self.state), self.record.cost);
-        (state.is_running, state.next_job) = (false, self.record.started + cost + (4 * cost).min(JOB_GAP_MAX));
+        let mut state = lock(&self.state);
+        let cost = self.record.cost;
+        state.is_running = false;
+        state.next_job = self.record.started + cost + (4 * cost).min(JOB_GAP_MAX);
     }
 }
 

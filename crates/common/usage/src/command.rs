@@ -96,7 +96,8 @@ impl ClusterReport {
         mut send: impl AsyncFnMut(&Query) -> Result<Vec<u8>, E>,
     ) {
         let (args, query, _) = &self.request;
-        let (mut load, mut error) = (None, None);
+        let mut load = None;
+        let mut error = None;
         if !args.space {
             match poll(query, timeout, &mut send).await {
                 Ok((report, _)) => load = Some(report),
@@ -126,7 +127,8 @@ impl ClusterReport {
             cli::print!("{}", self.space_text().into_iter().chain(self.load_text()).collect::<Vec<_>>().join("\n"));
         }
         let failure = |member: &MemberReport| Some(format!("\n  {}: {}", member.member, member.error.as_ref()?));
-        let (failures, args) = (self.members.iter().filter_map(failure).collect::<String>(), &self.request.0);
+        let failures = self.members.iter().filter_map(failure).collect::<String>();
+        let args = &self.request.0;
         if !args.load && self.space.is_none() || !args.space && self.loads().next().is_none() {
             return Err(ReportError::Incomplete { failures });
         }

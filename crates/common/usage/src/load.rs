@@ -134,7 +134,8 @@ impl LoadSummary {
 pub(crate) fn noisy_client(samples: &[WeightedSample]) -> Option<Dominant> {
     let entries = estimate(samples.iter());
     let all: Group<'_> = entries.iter().collect();
-    let (total, mut hosts) = (sum(&all), hosts(&all));
+    let total = sum(&all);
+    let mut hosts = hosts(&all);
     // The weights add up to 2, so no other host can reach the minimum share.
     hosts.truncate(3);
     let users = |host| group_by(host, |sample| &sample.user);
@@ -165,10 +166,12 @@ pub(crate) fn noisy_client(samples: &[WeightedSample]) -> Option<Dominant> {
 }
 
 fn estimate<'a>(samples: impl Iterator<Item = &'a WeightedSample>) -> Vec<Entry<'a>> {
-    let (mut entries, mut total) = (Vec::new(), Estimate::default());
+    let mut entries = Vec::new();
+    let mut total = Estimate::default();
     for (sample, factor) in samples {
-        let (requests, bytes, variance) =
-            (f64::from(!sample.is_continuation), sample.sampled.bytes as f64, factor * (factor - 1.0));
+        let requests = f64::from(!sample.is_continuation);
+        let bytes = sample.sampled.bytes as f64;
+        let variance = factor * (factor - 1.0);
         let estimate = Estimate {
             requests: requests * factor,
             requests_variance: requests * variance,
@@ -191,7 +194,8 @@ fn hosts<'a>(all: &Group<'a>) -> Vec<Group<'a>> {
 
 /// Splits a host's samples by user and busy connection. A user's other connections form one client, which may be reconnecting.
 fn clients<'a>(host: &Group<'a>) -> Vec<Group<'a>> {
-    let (mut clients, weight_min) = (Vec::new(), CONNECTION_SHARE_MIN * sum(host).weight);
+    let mut clients = Vec::new();
+    let weight_min = CONNECTION_SHARE_MIN * sum(host).weight;
     for user in group_by(host, |sample| &sample.user) {
         let (busy, others): (Vec<_>, Vec<_>) = group_by(&user, |sample| sample.client.map(|address| address.port()))
             .into_iter()
@@ -203,7 +207,8 @@ fn clients<'a>(host: &Group<'a>) -> Vec<Group<'a>> {
 }
 
 fn describe(group: &Group<'_>, with_port: bool) -> ClientLoad {
-    let (first, connections) = (group[0].0, distinct(group, |sample| sample.client));
+    let first = group[0].0;
+    let connections = distinct(group, |sample| sample.client);
     let has_one_user = !first.user.is_empty() && group.iter().all(|(sample, _)| sample.user == first.user);
     ClientLoad {
         client: match first.client {

@@ -122,7 +122,9 @@ impl Usage {
     }
 
     fn load(&self, now: Instant, query: &Query) -> Response<Arc<LoadSummary>> {
-        let (base, window, syntax) = (self.base(&query.prefix), query.window_seconds, self.syntax);
+        let base = self.base(&query.prefix);
+        let window = query.window_seconds;
+        let syntax = self.syntax;
         let version = DataVersion { position: now.as_nanos(), bytes: 0 };
         let (response, job) = self.load.get(now, (base.clone(), window), version, Requester::Top);
         if let Some(mut job) = job {

@@ -180,10 +180,12 @@ impl<M: Measure> PrefixTree<M> {
 
     /// The largest rows, after splitting every ancestor of the dominant prefix into its children.
     pub(crate) fn rows(&self, syntax: KeySyntax, limit: usize) -> Vec<Row<M>> {
-        let (mut parts, mut next) = (Vec::new(), Some(self));
+        let mut parts = Vec::new();
+        let mut next = Some(self);
         while let Some(node) = next {
             next = node.dominant_child(&self.total).filter(|child| child.dominant_child(&self.total).is_some());
-            let (mut children, mut rest) = (node.children.iter().skip(usize::from(next.is_some())), node.rest);
+            let mut children = node.children.iter().skip(usize::from(next.is_some()));
+            let mut rest = node.rest;
             for mut child in children.by_ref().take(limit) {
                 while let Some((largest, others)) = child.children.split_first()
                     && largest.total.weight() >= REPLACING_SHARE_MIN * child.total.weight()

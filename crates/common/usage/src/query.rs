@@ -149,7 +149,8 @@ pub(crate) async fn poll<T: DeserializeOwned, E: fmt::Display>(
     timeout: Duration,
     send: &mut impl AsyncFnMut(&Query) -> Result<Vec<u8>, E>,
 ) -> Result<(T, u64), PollError<E>> {
-    let (started, seconds) = (Instant::now(), timeout.as_secs_f64());
+    let started = Instant::now();
+    let seconds = timeout.as_secs_f64();
     loop {
         let sent = tokio::time::timeout(timeout, send(query)).await.map_err(|_| PollError::<E>::Timeout { seconds })?;
         let body = sent.map_err(PollError::Send)?;

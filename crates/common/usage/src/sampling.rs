@@ -84,14 +84,16 @@ struct Second {
 /// Decides whether to sample a request that transferred `bytes`. Uses only thread-local arithmetic.
 #[inline]
 pub fn sample(now: Instant, bytes: usize) -> Option<Sampled> {
-    let (second, bytes) = (now.as_nanos() / NANOS_PER_SECOND, bytes as u64);
+    let second = now.as_nanos() / NANOS_PER_SECOND;
+    let bytes = bytes as u64;
     SAMPLER.with_borrow_mut(|sampler| {
         // Requests of one batch share a clock reading, so time may step back slightly.
         if second != sampler.second && second + 1 != sampler.second {
             let previous_cost = if second == sampler.second.wrapping_add(1) { sampler.cost } else { 0 };
             *sampler = ThreadSampler { rng: Rng::new(sampler.rng.next_u64() ^ now.as_nanos()), second, cost: 0, previous_cost };
         }
-        let (cost, threshold) = (REQUEST_COST_BYTES + bytes, sampler.cost.max(sampler.previous_cost) / SAMPLES_PER_SECOND as u64);
+        let cost = REQUEST_COST_BYTES + bytes;
+        let threshold = sampler.cost.max(sampler.previous_cost) / SAMPLES_PER_SECOND as u64;
         sampler.cost += cost;
         let random = sampler.rng.next_u64() | 1;
         let is_sampled = (u128::from(random) * u128::from(threshold)) >> 64 < u128::from(cost);

@@ -25,7 +25,8 @@ fn run(scan: Option<SpaceScan>, keys: &Keys) {
 }
 
 fn space(keys: &Keys) -> SpaceReport {
-    let (usage, query) = (Usage::new(KeySyntax::Bytes, None), Query { limit: 100, ..Query::new(Subject::Space) });
+    let usage = Usage::new(KeySyntax::Bytes, None);
+    let query = Query { limit: 100, ..Query::new(Subject::Space) };
     let respond = || usage.respond(at(0), &query, DataVersion::default(), &<[u8]>::len, true);
     run(respond().1, keys);
     serde_json::from_str::<Response<_>>(&respond().0).unwrap().result.unwrap()
@@ -109,7 +110,8 @@ fn estimates_stay_within_their_error_among_many_clients_and_keys() {
     let LoadReport { samples, total, clients, prefixes, .. } = load(&usage, 10_000);
     assert!(samples <= 2_560 && total.requests.abs_diff(500_000) <= total.requests_error, "{samples} {total:?}");
     assert_eq!([&clients[0].client, &clients[1].client], ["0.0.0.2:7", "0.0.0.1"]);
-    let (lister, reconnecting) = (clients[0].load, clients[1].load);
+    let lister = clients[0].load;
+    let reconnecting = clients[1].load;
     assert!(lister.bytes.abs_diff(250_000_000) <= lister.bytes_error, "{lister:?}");
     assert!((reconnecting.requests.abs_diff(150_000)..22_000).contains(&reconnecting.requests_error), "{reconnecting:?}");
     assert!(prefixes.iter().any(|row| row.prefix == "/hot/" && row.amount.requests == reconnecting.requests), "{prefixes:?}");

@@ -56,7 +56,8 @@ impl Follower {
             let mut must_poll = step == 0 || self.detector.deadline() <= now;
             let is_heartbeat_due = u128::from(now.as_nanos()).is_multiple_of(self.leader.interval.as_nanos());
             if is_heartbeat_due && self.sends_heartbeats && self.delivers() {
-                (self.leader.last_contact, must_poll) = (now, true);
+                self.leader.last_contact = now;
+                must_poll = true;
             }
             for (_, probe, outcome) in self.outcomes.extract_if(.., |(at, ..)| *at <= now && self.reports_outcomes) {
                 self.detector.on_probe(now, probe, outcome);
@@ -166,14 +167,16 @@ fn long_outage_is_not_a_false_alarm() {
 #[test]
 fn leader_that_never_answered_a_probe_is_not_suspected() {
     let mut follower = Follower::new(100, 1);
-    (follower.loss_percent, follower.is_connected) = (100, false);
+    follower.loss_percent = 100;
+    follower.is_connected = false;
     assert_eq!(follower.run(10_000), None);
 }
 
 #[test]
 fn missing_and_outdated_outcomes_are_no_evidence() {
     let mut follower = Follower::settled(100, 1);
-    (follower.loss_percent, follower.reports_outcomes) = (100, false);
+    follower.loss_percent = 100;
+    follower.reports_outcomes = false;
     assert_eq!(follower.run(2_000), None);
     follower.loss_percent = 0;
     assert_eq!(follower.run(200), None);
@@ -184,7 +187,8 @@ fn missing_and_outdated_outcomes_are_no_evidence() {
 #[test]
 fn closed_link_is_suspected_although_a_proxy_accepts_probes() {
     let mut follower = Follower::settled(100, 1);
-    (follower.sends_heartbeats, follower.is_connected) = (false, false);
+    follower.sends_heartbeats = false;
+    follower.is_connected = false;
     let suspicion = Suspicion { leader: NodeId(1), silence: ms(276), unanswered: 0, refused: 0, disconnected: true };
     assert_eq!(follower.run(1_000), Some(suspicion));
 }

@@ -101,7 +101,8 @@ impl Client {
             }
             Dialect::Etcdctl => Endpoint::parse_leniently(args),
         };
-        let (endpoints, credentials) = (endpoints.map_err(Error::usage)?, session::credentials(args)?);
+        let endpoints = endpoints.map_err(Error::usage)?;
+        let credentials = session::credentials(args)?;
         if credentials.is_some()
             && args.tls.imply_tls()
             && let Some(endpoint) = endpoints.iter().find(|endpoint| endpoint.is_plaintext())
@@ -169,7 +170,8 @@ impl Client {
     async fn send<T>(&self, kind: RequestKind, request: impl AsyncFn(Session) -> RpcResult<T>) -> Result<T> {
         let start = Instant::now();
         let has_password = matches!(self.credentials, Some(Credentials::Password(_)));
-        let (mut token_renewals, mut has_connected) = (0, false);
+        let mut token_renewals = 0;
+        let mut has_connected = false;
         loop {
             let mut failures = Failures::new();
             while let Some((index, session)) = self.session(kind, start, &mut failures).await? {
@@ -236,7 +238,9 @@ impl Client {
         let candidates: Vec<_> =
             (first..first + count).map(|index| index % count).filter(|index| !failures.contains_key(index)).collect();
         let stagger = self.policy.stagger.min(self.policy.timeout / (4 * count as u32));
-        let (mut candidates, mut attempts, mut fallback) = (candidates.into_iter(), FuturesUnordered::new(), None);
+        let mut candidates = candidates.into_iter();
+        let mut attempts = FuturesUnordered::new();
+        let mut fallback = None;
         let selected = loop {
             if let Some(index) = candidates.next() {
                 attempts.push(async move { (index, self.open(&self.endpoints[index], kind, start).await) });

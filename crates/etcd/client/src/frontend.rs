@@ -24,7 +24,8 @@ fn run_tool_command(mut root: clap::Command, command: ToolCommand) -> Result {
     let program = root.get_name().to_owned();
     match command {
         ToolCommand::Version => {
-            let (etcd, quorate) = (etcd_wire::version::SERVER, cli::version::version());
+            let etcd = etcd_wire::version::SERVER;
+            let quorate = cli::version::version();
             output::write(format!("{program} version: {etcd}\nAPI version: {API_VERSION}\nquorate {quorate}\n"))
         }
         ToolCommand::Completion { shell } => {

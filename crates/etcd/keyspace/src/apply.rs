@@ -67,7 +67,8 @@ impl<V: ValueStore> Keyspace<V> {
                 Some(Ok(response))
             }
             Ok(work) => {
-                let (key_count, at) = (self.index.live_keys(), Revision::new(self.revision + 1, 0));
+                let key_count = self.index.live_keys();
+                let at = Revision::new(self.revision + 1, 0);
                 self.apply_step(UnfinishedCommand { position, key_count, started_at: self.expiry.now(), at, work })
             }
             Err(error) => {

@@ -125,7 +125,8 @@ impl AuthStoreAndEvents {
                 prev_index: position.index.saturating_sub(1),
             });
         }
-        let (store, events) = (Arc::make_mut(&mut self.store), &mut self.events);
+        let store = Arc::make_mut(&mut self.store);
+        let events = &mut self.events;
         match request {
             AuthRequest::Enable => store.enable(),
             AuthRequest::Disable => {

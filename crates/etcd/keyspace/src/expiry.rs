@@ -267,8 +267,8 @@ impl LeaseExpiryTracker {
     /// Seconds until expiry, truncated toward zero and negative if overdue. `None` unless this member is the leader.
     pub(crate) fn remaining_secs(&self, id: i64) -> Option<i64> {
         let timer = self.timers.as_ref()?.by_lease.get(&id)?;
-        let (remaining_secs, overdue_secs) =
-            (timer.expires_at.since(self.now).as_secs(), self.now.since(timer.expires_at).as_secs());
+        let remaining_secs = timer.expires_at.since(self.now).as_secs();
+        let overdue_secs = self.now.since(timer.expires_at).as_secs();
         Some(remaining_secs as i64 - overdue_secs as i64)
     }
 
@@ -396,7 +396,11 @@ mod tests {
             counts.grant(ttl);
         }
         let mut ttls = [0; TTL_BUCKETS + 1];
-        (ttls[0], ttls[1], ttls[2], ttls[23], ttls[24]) = (1, 1, 2, 1, 2);
+        ttls[0] = 1;
+        ttls[1] = 1;
+        ttls[2] = 2;
+        ttls[23] = 1;
+        ttls[24] = 2;
         assert_eq!((counts.granted, counts.ttls), (7, ttls));
     }
 

@@ -48,7 +48,8 @@ impl KeyRevision {
 
     /// Builds a `KeyValue` from index data alone.
     pub(crate) fn without_value(self, key: &Bytes, lease: i64) -> KeyValue {
-        let (create_revision, mod_revision) = (self.created, self.at.main);
+        let create_revision = self.created;
+        let mod_revision = self.at.main;
         KeyValue { key: key.clone(), create_revision, mod_revision, version: self.version, value: Bytes::new(), lease }
     }
 

@@ -166,7 +166,8 @@ impl Index {
         visit: &mut dyn FnMut(&Bytes, &mut KeyHistory, &mut LiveCount) -> PruneOutcome,
     ) -> Option<Bytes> {
         let (KeyRange::One(first) | KeyRange::Span(first, _)) = range;
-        let (mut next_leaf, mut resume_key) = (None, None);
+        let mut next_leaf = None;
+        let mut resume_key = None;
         loop {
             next_leaf =
                 self.keys.edit(next_leaf.as_ref().unwrap_or(first), |LeafMut { entries, mut at, next, count_delta, .. }| {
@@ -240,9 +241,11 @@ mod tests {
     fn count_matches_naive_scan() {
         let mut rng = Rng::new(1);
         let mut index = Index::default();
-        let (mut compacted, keys) = (0, 6_000);
+        let mut compacted = 0;
+        let keys = 6_000;
         for main in 2..30_000 {
-            let (first, second) = (key(rng.below(keys)), key(rng.below(keys)));
+            let first = key(rng.below(keys));
+            let second = key(rng.below(keys));
             let at = Revision::new(main, 0);
             match rng.below(3_000) {
                 0 => drop(index.delete(KeyRange::Span(&first, Some(&second)), at, &mut usize::MAX.clone(), |_| {})),
@@ -270,7 +273,8 @@ mod tests {
         let mut rebuilt = Index::default();
         index.all().for_each(|(key, history)| rebuilt.add(key, history.clone()));
         for at in [compacted, compacted + 100, 30_000] {
-            let (first, end) = (key(1_000), key(4_321));
+            let first = key(1_000);
+            let end = key(4_321);
             let range = KeyRange::Span(&first, Some(&end));
             assert_eq!(rebuilt.count(range, at), naive_count(&index, range, at), "at {at}");
         }
@@ -284,7 +288,8 @@ mod tests {
             index.put(&key(number * 7_919 % keys), Revision::new(2 + number as i64, 0), 0, 0);
         }
         let newest = keys as i64 + 1;
-        let (first, end) = (key(10), key(90_010));
+        let first = key(10);
+        let end = key(90_010);
         let range = KeyRange::Span(&first, Some(&end));
         assert_eq!(index.count_within(range, newest, 2), Some(90_000));
         // A count at a past revision also visits the leaves in which keys were created or deleted since.

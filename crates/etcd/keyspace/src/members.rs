@@ -67,7 +67,8 @@ impl Members {
             }
             MemberChange::Promote { id } => {
                 if let Some(member) = self.current.get_mut(&id) {
-                    (member.is_learner, member.becomes_voter) = (false, false);
+                    member.is_learner = false;
+                    member.becomes_voter = false;
                 }
             }
             // Go members log `is_learner: false` even for a learner. This is not a promotion (etcd 3.5.31): their Raft layer

@@ -152,7 +152,10 @@ impl SnapshotHead {
         };
         let downgrade = DowngradeState { enabled: header.flag()?, version: header.string()? };
         let cluster_version = Some(header.string()?).filter(|version| !version.is_empty());
-        let (members, removed, alarms, auth) = (Vec::new(), SmallSet::new(), SmallSet::new(), AuthStore::default());
+        let members = Vec::new();
+        let removed = SmallSet::new();
+        let alarms = SmallSet::new();
+        let auth = AuthStore::default();
         Ok(SnapshotHead { applied, revision, compacted, members, removed, alarms, restriction, downgrade, cluster_version, auth })
     }
 
@@ -166,7 +169,8 @@ impl SnapshotHead {
             _ => return Err(expected(frame.offset, "a valid member role")),
         };
         let name = frame.string()?;
-        let (peer_urls, client_urls) = (frame.strings()?, frame.strings()?);
+        let peer_urls = frame.strings()?;
+        let client_urls = frame.strings()?;
         self.members.push(Member { id, name, peer_urls, client_urls, is_learner, becomes_voter });
         Ok(())
     }
@@ -205,10 +209,13 @@ impl SnapshotHead {
             cluster_version,
             auth,
         } = self;
-        (keyspace.applied, keyspace.revision, keyspace.compacted) = (applied, revision, compacted);
+        keyspace.applied = applied;
+        keyspace.revision = revision;
+        keyspace.compacted = compacted;
         keyspace.members = Members::from_parts(members, removed);
         keyspace.alarms = Alarms::from_parts(alarms, restriction);
-        (keyspace.downgrade, keyspace.cluster_version) = (downgrade, cluster_version);
+        keyspace.downgrade = downgrade;
+        keyspace.cluster_version = cluster_version;
         keyspace.auth.store = auth.into();
     }
 }
@@ -240,7 +247,9 @@ impl<V: ValueStore> RestoreInProgress<V> {
         let lease = frame.i64()?;
         let key = self.change(frame, key_rev, lease)?;
         let value = Bytes::copy_from_slice(&frame.bytes()?);
-        let (create_revision, mod_revision, version) = (key_rev.created, at.main, key_rev.version);
+        let create_revision = key_rev.created;
+        let mod_revision = at.main;
+        let version = key_rev.version;
         let kv = KeyValue { key, create_revision, mod_revision, version, value, lease };
         self.keyspace.values.put(at, KeyChange::Put(kv));
         Ok(())

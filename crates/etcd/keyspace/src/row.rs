@@ -103,7 +103,9 @@ pub(crate) fn decode_mark(at: Revision, mut row: &[u8]) -> Option<(KeyRevision, 
 /// Decodes an index row into its change, with an empty value.
 pub fn decode_mark_as_change(at: Revision, row: &[u8]) -> Option<KeyChange> {
     let (mark, lease, key) = decode_mark(at, row)?;
-    let (key, create_revision, version) = (Bytes::copy_from_slice(key), mark.created, mark.version);
+    let key = Bytes::copy_from_slice(key);
+    let create_revision = mark.created;
+    let version = mark.version;
     Some(if mark.is_deletion() {
         KeyChange::Delete { key }
     } else {
@@ -179,7 +181,8 @@ mod tests {
     fn rows_round_trip() {
         let at = Revision::new(1 << 40, 3);
         for change in changes() {
-            let (mut row, mut mark) = (Vec::new(), Vec::new());
+            let mut row = Vec::new();
+            let mut mark = Vec::new();
             encode_change(&change, &mut row);
             assert_eq!(decode_change(at, row.clone().into()), Some(change.clone()));
             assert_eq!(row.len(), change_bytes(&change));
@@ -193,7 +196,8 @@ mod tests {
             change_frame(at, &row, &mut out);
             assert_eq!(out.len() as u64, change_frame_bytes(&row));
         }
-        let (mut row, mut out) = (Vec::new(), Vec::new());
+        let mut row = Vec::new();
+        let mut out = Vec::new();
         encode_lease(StoredLeaseTtl { ttl: 60, remaining_ttl: 5 }, &mut row);
         assert_eq!(decode_lease(&row), Some(StoredLeaseTtl { ttl: 60, remaining_ttl: 5 }));
         lease_frame(7, &row, &mut out);

@@ -131,7 +131,8 @@ impl<'a, K: Ord, V> Iterator for Iter<'a, K, V> {
     fn next(&mut self) -> Option<&'a (K, V)> {
         self.entries.next().or_else(|| {
             let (leaf, next) = self.map.leaf(self.next?);
-            (self.entries, self.next) = (leaf.iter(), next);
+            self.entries = leaf.iter();
+            self.next = next;
             self.entries.next()
         })
     }

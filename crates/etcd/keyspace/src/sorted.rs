@@ -45,7 +45,9 @@ pub(crate) fn sorted_batch<'a>(
 ) -> SortedBatch<'a> {
     let span = index.range(KeyRange::new(&request.key, &request.range_end));
     let existing = span.inspect(|_| maybe_yield()).filter_map(|entry| Some((entry, entry.1.get_upto(upto)?)));
-    let (mut keys, mut scanned, mut matching) = (Vec::new(), 0, 0);
+    let mut keys = Vec::new();
+    let mut scanned = 0;
+    let mut matching = 0;
     let mut first_dropped = None;
     let by_rank = |(one, _): &(Rank, _), (other, _): &(Rank, _)| {
         maybe_yield();
@@ -103,7 +105,8 @@ mod tests {
 
     #[test]
     fn batch_matches_full_sort_in_bounded_memory() {
-        let (mut index, mut rng) = (Index::default(), Rng::new(1));
+        let mut index = Index::default();
+        let mut rng = Rng::new(1);
         for main in 2..600 {
             index.put(&alloc::format!("k{}", rng.below(200)).into(), Revision::new(main, 0), 0, 0);
         }

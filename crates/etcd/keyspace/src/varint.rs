@@ -33,7 +33,8 @@ mod tests {
     proptest! {
         #[test]
         fn varint_round_trips(shift in 0..64, number: u64) {
-            let (number, mut row) = (number >> shift, Vec::new());
+            let number = number >> shift;
+            let mut row = Vec::new();
             put_varint(number, &mut row);
             prop_assert_eq!(take_varint(&mut &row[..row.len() - 1]), None);
             row.push(7);

@@ -67,7 +67,8 @@ impl<'a, V: ValueStore> WriteInProgress<'a, V> {
         self.keyspace.counts.puts += 1;
         let mut result = PutResult { revision: self.at.main, prev_kv: None };
 
-        let (mut value, mut lease) = (&request.value, request.lease);
+        let mut value = &request.value;
+        let mut lease = request.lease;
         let previous;
         if request.prev_kv || request.ignore_value || request.ignore_lease {
             previous = self.get(&request.key);

@@ -53,7 +53,8 @@ fn op() -> impl Strategy<Value = Op> {
         3 => range().prop_map(|(key, range_end)| Op::Range(RangeRequest { key, range_end, ..RangeRequest::default() })),
     ];
     let compare = range().prop_map(|(key, range_end)| {
-        let (relation, operand) = (CompareOperator::Equal, CompareFieldAndValue::Version(0));
+        let relation = CompareOperator::Equal;
+        let operand = CompareFieldAndValue::Version(0);
         Compare { key, range_end, operator: relation, operand }
     });
     let compare = compare.boxed();

@@ -65,7 +65,8 @@ impl Cluster {
         let kept = self.committed + kept.min(self.log.len() - self.committed);
         self.log.truncate(kept);
         self.term += 1;
-        (self.leader, self.is_leader_ready) = (leader, false);
+        self.leader = leader;
+        self.is_leader_ready = false;
         self.log.push(Entry { term: self.term, command: None, is_from_client: false });
         self.apply(leader, self.committed);
     }
@@ -107,7 +108,8 @@ impl Cluster {
                 self.is_leader_ready = true;
                 self.machines[self.leader].lead(self.now);
             }
-            let (current_term, index) = (self.term, self.committed);
+            let current_term = self.term;
+            let index = self.committed;
             let completed: Vec<_> =
                 self.pending_renewals.extract_if(.., |renewal| renewal.3 <= index || renewal.2 != current_term).collect();
             for (id, until, term, _) in completed {

@@ -159,7 +159,8 @@ fn measuring_reads_only_overwritten_or_newly_restored_values() {
     // Returns the total value size at a revision and the number of reads needed to compute it.
     let measure = |machine: &mut Keyspace<CountingStore>, revision| {
         count_reads(machine, |machine| {
-            let (view, mut sum) = (machine.read_view(), 0);
+            let view = machine.read_view();
+            let mut sum = 0;
             let (_, mut cursors) = view.begin_chunked(&Query::Range(RangeRequest { revision, ..all() }), 0).unwrap();
             view.measure(&mut cursors[0], &mut |_, bytes| sum += bytes).unwrap();
             sum

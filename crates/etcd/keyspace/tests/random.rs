@@ -269,12 +269,14 @@ struct PendingSnapshot {
 }
 
 fn run(steps: Vec<Step>, keys_per_step: usize, undeferred_max: usize) -> Result<(), TestCaseError> {
-    let (mut machine, mut model) = (Machine::default(), Model::new());
+    let mut machine = Machine::default();
+    let mut model = Model::new();
     machine.keyspace.set_keys_per_step(keys_per_step);
     machine.keyspace.defer_reads_above(undeferred_max);
     let mut deferred: Vec<(DeferredResponse, KeyspaceResult)> = Vec::new();
     let mut pending_snapshot: Option<PendingSnapshot> = None;
-    let (mut pending_reads, mut views) = (Vec::new(), Vec::new());
+    let mut pending_reads = Vec::new();
+    let mut views = Vec::new();
     for step in steps {
         advance_reads(&mut machine, &mut pending_reads)?;
         let earlier = deferred.len();
@@ -367,7 +369,8 @@ proptest! {
     /// The log may contain an unvalidated transaction. Members must still agree on its result and must not crash.
     #[test]
     fn unvalidated_txns_apply_deterministically(txns in prop::collection::vec(txn(), 1..10)) {
-        let (mut one, mut other) = (Machine::default(), Machine::default());
+        let mut one = Machine::default();
+        let mut other = Machine::default();
         for txn in txns {
             prop_assert_eq!(one.txn(txn.clone()), other.txn(txn));
         }

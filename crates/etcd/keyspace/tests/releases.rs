@@ -94,7 +94,8 @@ fn early_releases_accept_an_empty_permission_and_reject_a_stale_root() {
 #[test]
 fn overlapping_alarms_follow_the_release_instead_of_the_cluster_version() {
     for minor in [5, 6] {
-        let (mut machine, release) = (machine(), Some(GoRelease { minor, patch: 0 }));
+        let mut machine = machine();
+        let release = Some(GoRelease { minor, patch: 0 });
         machine.apply(Command::ClusterVersion("3.5.0".into())).unwrap();
         for kind in [AlarmKind::Corrupt, AlarmKind::NoSpace] {
             assert!(applies(&mut machine, release, alarm(AlarmAction::Activate, kind)));

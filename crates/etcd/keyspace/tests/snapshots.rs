@@ -71,7 +71,8 @@ fn observable_state(machine: &Machine) -> Vec<keyspace::KeyspaceResult> {
     }
     if let Ok(KeyspaceResponse::Status(mut status)) = read(Query::Status) {
         // A snapshot omits unswept versions, so the sizes can differ.
-        (status.db_size, status.db_size_in_use) = (0, 0);
+        status.db_size = 0;
+        status.db_size_in_use = 0;
         responses.push(Ok(KeyspaceResponse::Status(status)));
     }
     responses

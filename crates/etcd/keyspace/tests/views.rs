@@ -13,7 +13,8 @@ fn fast_path_depends_on_keys_visited() {
     }
     machine.delete(delete("k/0", "k/1"));
     let view = machine.keyspace.read_view();
-    let (live, deleted) = (|| range("k/1", "k0"), || range("k/0", "k/1"));
+    let live = || range("k/1", "k0");
+    let deleted = || range("k/0", "k/1");
     for (request, is_fast_path) in [
         (range("k/10000", ""), true),
         (range("k/10000", "k/10050"), true),
@@ -72,7 +73,8 @@ fn chunk_ends_at_first_value_reaching_budget() {
 #[test]
 fn sorted_range_takes_four_bytes_per_key_and_resumes_in_newer_view() {
     const KEYS: usize = 270_000;
-    let (mut machine, key) = (Machine::default(), |number: usize| format!("k/{number:06}"));
+    let mut machine = Machine::default();
+    let key = |number: usize| format!("k/{number:06}");
     for number in 0..KEYS {
         machine.put(put(&key(number), "")).unwrap();
     }
@@ -88,7 +90,8 @@ fn sorted_range_takes_four_bytes_per_key_and_resumes_in_newer_view() {
     machine.delete(delete(&key(200), &key(300)));
     machine.apply(Command::Compact(CompactRequest { revision, physical: false })).unwrap();
     while machine.keyspace.sweep(100_000) {}
-    let (mut ahead, mut measured) = (cursors[0].clone(), response.kvs.len());
+    let mut ahead = cursors[0].clone();
+    let mut measured = response.kvs.len();
     while !ahead.is_done() {
         machine.keyspace.read_view().measure(&mut ahead, &mut |_, _| measured += 1).unwrap();
     }
@@ -152,7 +155,8 @@ fn space_scan_matches_the_stored_rows_despite_concurrent_writes() {
         row::encode_change(&change, &mut encoded);
         expected += row::change_frame_bytes(&encoded);
     }
-    let (mut cursor, mut changes) = (SpaceCursor::new("k/".into(), machine.keyspace.revision()), Vec::new());
+    let mut cursor = SpaceCursor::new("k/".into(), machine.keyspace.revision());
+    let mut changes = Vec::new();
     while machine.keyspace.read_view().space_step(&mut cursor, 1, &mut |_, bytes, is_current| changes.push((bytes, is_current))) {
         machine.put(put("k/1", "later")).unwrap();
     }

@@ -145,7 +145,8 @@ impl World {
     }
 
     fn command(&mut self) -> Command {
-        let (key, end) = (self.key(), self.end());
+        let key = self.key();
+        let end = self.end();
         match self.rng.below(10) {
             0..5 => Command::Put(put(key, "some value")),
             5 | 6 => Command::DeleteRange(delete(key, end)),
@@ -268,7 +269,8 @@ impl World {
             3 => -1,
             _ => 1 + self.rng.below(head as u64) as i64,
         };
-        let (key, end) = (self.key(), self.end());
+        let key = self.key();
+        let end = self.end();
         let mut flag = || self.rng.one_in(1, 3);
         let request = CreateWatchRequest {
             key: bytes(key),
@@ -476,7 +478,8 @@ fn verify_response<V: ValueStore>(
             };
             let got = events.iter().map(|event| (event.revision, &event.change)).filter(|(at, change)| kept(*at, change));
             let wanted = expected.iter().map(|recorded| (recorded.at, &recorded.change)).filter(|(at, change)| kept(*at, change));
-            let (got, wanted): (Vec<_>, Vec<_>) = (got.collect(), wanted.collect());
+            let got: Vec<_> = got.collect();
+            let wanted: Vec<_> = wanted.collect();
             assert_eq!(got, wanted, "ordered, unique, reliable and atomic up to {revision}, for {watcher:?}");
             if prev_kv {
                 for event in &events {
@@ -494,7 +497,9 @@ fn verify_response<V: ValueStore>(
 
 #[test]
 fn events_are_delivered_exactly_once_in_order() {
-    let (mut delivered, mut compacted, mut lagged) = (0, 0, 0);
+    let mut delivered = 0;
+    let mut compacted = 0;
+    let mut lagged = 0;
     for seed in 0..400 {
         let mut world = World::new(seed);
         for _ in 0..600 {

@@ -53,7 +53,8 @@ struct FlushLimits {
 impl FlushLimits {
     /// Picks the limits for the flush after the one at `flushed`.
     fn after(flushed: Position, options: &Options) -> FlushLimits {
-        let (delay, bytes) = (options.flush_delay_max, options.flush_bytes);
+        let delay = options.flush_delay_max;
+        let bytes = options.flush_bytes;
         let Some(seed) = options.jitter_seed else { return FlushLimits { delay, bytes } };
         let mut rng = Rng::new(seed ^ flushed.index);
         FlushLimits { delay: rng.between(delay * 3 / 4, delay), bytes: bytes / 2 + rng.below(bytes as u64 + 1) as usize }
@@ -135,14 +136,17 @@ impl<Proof: Copy> Flusher<Proof> {
         machine.flushed();
         let snapshot = self.flushing.take().expect("a flush is in flight");
         assert_eq!(snapshot.position, position, "the durable position matches the in-flight flush");
-        (self.durable, self.latest_proof, self.latest_flush) = (position, Some(proof), Some(snapshot.clone()));
+        self.durable = position;
+        self.latest_proof = Some(proof);
+        self.latest_flush = Some(snapshot.clone());
         let entries = position.index - self.reported_index;
         if self.installing
             || (entries < self.options.compact_log_entries && self.unreported_bytes < self.options.compact_log_bytes)
         {
             return None;
         }
-        (self.reported_index, self.unreported_bytes) = (position.index, 0);
+        self.reported_index = position.index;
+        self.unreported_bytes = 0;
         Some(snapshot)
     }
 
@@ -226,7 +230,8 @@ mod tests {
     fn idle_member_flushes_early() {
         let at = |ms| Instant::ZERO + Duration::from_millis(ms);
         let options = Options { idle_flush_delay: Some(Duration::from_millis(100)), ..Options::default() };
-        let (mut flusher, mut machine) = (Flusher::<u32>::new(Position::ZERO, options), Machine::new());
+        let mut flusher = Flusher::<u32>::new(Position::ZERO, options);
+        let mut machine = Machine::new();
         for ms in [0, 90, 180] {
             put(&mut machine, b"key", 1);
             assert!(!flusher.is_due(at(ms), &machine, false));

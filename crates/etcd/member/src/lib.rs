@@ -222,7 +222,8 @@ impl<Proof: Copy> Housekeeping<Proof> {
             return;
         }
         let machine = replica.machine().keyspace();
-        let (applied, durable) = (machine.applied(), self.flusher.durable().index);
+        let applied = machine.applied();
+        let durable = self.flusher.durable().index;
         self.sweeper.respond_to_flush_waiters(self.flusher.is_clean(machine), machine, driver);
         for (_, token) in self.durability_waiters.extract_if(.., |(index, _)| *index <= durable) {
             driver.execute(machine, HousekeepingEffect::Respond(token, done_response(applied)));

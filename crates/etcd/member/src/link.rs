@@ -30,7 +30,8 @@ pub enum LinkState {
 impl SinglePeerLinkTracker {
     /// Records a connection to the peer process `incarnation`, which is 0 if the peer does not report one.
     pub fn connect(&mut self, incarnation: u64) {
-        (self.state, self.incarnation) = (LinkState::Up, incarnation);
+        self.state = LinkState::Up;
+        self.incarnation = incarnation;
     }
 
     /// Records the loss of the connection, which invalidates all in-flight messages.

@@ -75,7 +75,8 @@ mod tests {
     use super::*;
 
     fn actions(unsupported: &[NodeId], leader: Option<NodeId>) -> Vec<SearchAction> {
-        let (mut search, voters) = (SnapshotSearch::default(), (1..=3).map(NodeId).collect());
+        let mut search = SnapshotSearch::default();
+        let voters = (1..=3).map(NodeId).collect();
         let mut actions: Vec<_> = (0..=ROUNDS_MAX).map(|_| search.end_round(&voters, unsupported, leader)).collect();
         actions.dedup();
         actions

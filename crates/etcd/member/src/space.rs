@@ -271,7 +271,8 @@ mod tests {
             for combination in 0..6_usize.pow(voters) {
                 let level = |member| SpaceLevel::ALL.get(combination / 6_usize.pow(member) % 6).copied();
                 let cluster: Vec<_> = (0..voters).map(level).collect();
-                let (actions, quorum) = (actions(&cluster), cluster.len() / 2 + 1);
+                let actions = actions(&cluster);
+                let quorum = cluster.len() / 2 + 1;
                 let running =
                     |is_counted: fn(SpaceLevel) -> bool| cluster.iter().flatten().filter(|&&own| is_counted(own)).count();
                 let replicating = actions.iter().filter(|&&action| action != Suspend).count();
@@ -364,7 +365,8 @@ mod tests {
 
     #[test]
     fn transfers_back_off_until_one_fits() {
-        let (mut backoff, at) = (TransferBackoff::default(), |seconds| Instant::ZERO + Duration::from_secs(seconds));
+        let mut backoff = TransferBackoff::default();
+        let at = |seconds| Instant::ZERO + Duration::from_secs(seconds);
         (0..3).for_each(|_| backoff.record(at(0), true));
         assert!(!backoff.allows(at(3)) && backoff.allows(at(4)));
         backoff.record(at(4), false);

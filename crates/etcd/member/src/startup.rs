@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn member_serves_after_replay_and_announcement() {
-        let (mut startup, mut machine) = (Startup::new(NodeId(1), 1), Machine::new());
+        let mut startup = Startup::new(NodeId(1), 1);
+        let mut machine = Machine::new();
         assert_eq!(startup.advance(&machine), StartupState::Replaying);
         put(&mut machine, b"key", 1);
         assert_eq!(startup.advance(&machine), StartupState::Joining);
@@ -121,7 +122,8 @@ mod tests {
     #[test]
     fn pending_voter_waits_for_promotion_but_learner_does_not() {
         for (becomes_voter, expected) in [(true, StartupState::Joining), (false, StartupState::Serving)] {
-            let (mut startup, mut machine) = (Startup::new(NodeId(1), 0), Machine::new());
+            let mut startup = Startup::new(NodeId(1), 0);
+            let mut machine = Machine::new();
             let member = Member { id: 1, is_learner: true, becomes_voter, ..Member::default() };
             machine.apply(Position::new(1, 1), Command::Member(MemberChange::Add(member)), &mut Vec::new()).unwrap();
             startup.on_announced();

@@ -122,7 +122,8 @@ impl Sweeper {
         }
         self.paused_until = None;
 
-        let (mut steps, steps_max) = (0, driver.budget(core::mem::take(&mut self.busy)));
+        let mut steps = 0;
+        let steps_max = driver.budget(core::mem::take(&mut self.busy));
         while steps < steps_max && self.step(machine, has_capacity) {
             steps += 1;
         }
@@ -259,8 +260,8 @@ mod tests {
     /// Compacts `machine` and completes the compaction hash.
     fn compacted(machine: &mut Machine) -> Sweeper {
         compact(machine);
-        let (mut sweeper, mut driver) =
-            (Sweeper::new(64), StepLimitedTestDriver { steps_max: 100, ..StepLimitedTestDriver::default() });
+        let mut sweeper = Sweeper::new(64);
+        let mut driver = StepLimitedTestDriver { steps_max: 100, ..StepLimitedTestDriver::default() };
         let jobs = run_iteration(&mut sweeper, machine, &mut driver);
         assert!(driver.spent == 0 && machine.is_sweep_blocked());
         complete_job(&mut sweeper, machine, jobs);
@@ -269,7 +270,9 @@ mod tests {
 
     #[test]
     fn checksums_run_serially_as_of_their_start() {
-        let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), StepLimitedTestDriver::default());
+        let mut machine = Machine::new();
+        let mut sweeper = Sweeper::new(64);
+        let mut driver = StepLimitedTestDriver::default();
         put(&mut machine, b"key", 1);
         let expected = machine.read(Query::HashKv { revision: 0 });
         for (token, scope) in (1..).zip([ChecksumScope::History(0), ChecksumScope::History(7), ChecksumScope::Backend]) {
@@ -292,7 +295,9 @@ mod tests {
 
     #[test]
     fn checksum_restarts_after_state_machine_is_replaced() {
-        let (mut machine, mut sweeper, mut driver) = (Machine::new(), Sweeper::new(64), StepLimitedTestDriver::default());
+        let mut machine = Machine::new();
+        let mut sweeper = Sweeper::new(64);
+        let mut driver = StepLimitedTestDriver::default();
         sweeper.checksum(ChecksumScope::History(0), RequestToken(1));
         assert_eq!(run_iteration(&mut sweeper, &mut machine, &mut driver).len(), 1);
         sweeper.restart_checksum();
@@ -301,8 +306,8 @@ mod tests {
 
     #[test]
     fn checksum_is_skipped_for_disconnected_client() {
-        let (mut sweeper, mut driver) =
-            (Sweeper::new(64), StepLimitedTestDriver { is_client_gone: true, ..StepLimitedTestDriver::default() });
+        let mut sweeper = Sweeper::new(64);
+        let mut driver = StepLimitedTestDriver { is_client_gone: true, ..StepLimitedTestDriver::default() };
         sweeper.checksum(ChecksumScope::History(0), RequestToken(1));
         assert!(run_iteration(&mut sweeper, &mut Machine::new(), &mut driver).is_empty() && sweeper.checksums.is_empty());
     }
@@ -318,7 +323,8 @@ mod tests {
     fn sweep_is_throttled_while_disk_is_behind() {
         let mut machine = Machine::new();
         (0..80_000_u32).for_each(|number| put(&mut machine, &(number / 2).to_be_bytes(), 0));
-        let (mut sweeper, mut now) = (compacted(&mut machine), NOW);
+        let mut sweeper = compacted(&mut machine);
+        let mut now = NOW;
         let mut run_iteration = |sweeper: &mut Sweeper, has_capacity| {
             now = now + BLOCKED_RETRY_INTERVAL;
             let mut driver = StepLimitedTestDriver { steps_max: 1_000, ..StepLimitedTestDriver::default() };

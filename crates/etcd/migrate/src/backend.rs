@@ -109,7 +109,9 @@ impl<S: ReadAt> GoFile<S> {
             row::encode_lease(terms, &mut lease_row);
             row::lease_frame(id, &lease_row, &mut first_chunk);
         }
-        let (mut rows, mut next, mut checksum) = (self.file.rows(&self.keys), Some(first_chunk), 0);
+        let mut rows = self.file.rows(&self.keys);
+        let mut next = Some(first_chunk);
+        let mut checksum = 0;
         let mut last_bump = None;
         Ok(std::iter::from_fn(move || {
             let mut chunk = next.take()?;
@@ -222,7 +224,8 @@ mod tests {
         put("cluster", vec![text("clusterVersion", "3.6.0"), text("downgrade", r#"{"target-version":"","enabled":false}"#)]);
         let mut keys = Vec::new();
         for main in 2..7 {
-            let (key, value) = (format!("k{}", main - 2).into(), "v".into());
+            let key = format!("k{}", main - 2).into();
+            let value = "v".into();
             let kv = KeyValue { key, value, create_revision: main, mod_revision: main, version: 1, lease: 0 };
             let mut row = Vec::new();
             let length = keyspace::etcd_row(Revision::new(main, 0), &KeyChange::Put(kv), &mut row);

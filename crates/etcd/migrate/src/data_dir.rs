@@ -126,7 +126,8 @@ pub fn inspect_data_dir(data_dir: &Path) -> Result<Contents, DataDirError> {
     if import::is_interrupted(data_dir) {
         return Ok(Contents::Migrating);
     }
-    let (contents, db) = (Contents::of(data_dir)?, Layout::current(data_dir).data_file());
+    let contents = Contents::of(data_dir)?;
+    let db = Layout::current(data_dir).data_file();
     if contents == Contents::Current && !is_data_file(&db) && GoFile::open(&db).is_ok() {
         return Err(DataDirError::ReplacedDataFile(db));
     }

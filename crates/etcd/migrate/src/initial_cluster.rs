@@ -19,7 +19,8 @@ pub fn check_member(cluster: &[MemberSpec], name: &str, advertised: &[Url]) -> R
     };
     if !urls_match(&member.peer_urls, advertised) {
         let join = |urls: &[Url]| urls.iter().map(Url::as_str).collect::<Vec<_>>().join(",");
-        let (listed, advertised) = (join(&member.peer_urls), join(advertised));
+        let listed = join(&member.peer_urls);
+        let advertised = join(advertised);
         return Err(NotInCluster(format!("it lists {name}={listed}, but --initial-advertise-peer-urls is {advertised}")));
     }
     Ok(())

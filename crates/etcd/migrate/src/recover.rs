@@ -141,7 +141,8 @@ pub fn summarize(store: &OpenedMemberDir) -> Result<StoppedMemberSummary, Recove
 
 /// Visits the membership changes that have not been applied yet.
 fn for_each_unapplied_change(store: &OpenedMemberDir, mut visit: impl FnMut(u64, MemberChange)) -> Result<(), RecoverError> {
-    let (reader, last) = (store.log.reader(), store.recovered.last);
+    let reader = store.log.reader();
+    let last = store.recovered.last;
     let mut next = store.machine.applied().index + 1;
     while next <= last {
         let entries = reader.read(next, last, READ_BYTES)?;
@@ -268,7 +269,8 @@ mod tests {
             peer_urls: vec![Url::parse(&format!("http://127.0.0.{number}:2380")).unwrap()],
         };
         let bootstrapped = bootstrap(&[spec(1), spec(2), spec(3)], "token");
-        let (identity, before) = (Identity::of(bootstrapped.cluster_id, bootstrapped.ids["m2"]), bootstrapped.hard_state);
+        let identity = Identity::of(bootstrapped.cluster_id, bootstrapped.ids["m2"]);
+        let before = bootstrapped.hard_state;
         let opened = open_keyspace(disk.clone(), LogOptions::default(), DataFileCacheSizes::default());
         let Ok(OpenOutcome::Blank(blank)) = opened else { panic!("expected a blank directory") };
         let mut store = blank.create_keyspace(identity, before, bootstrapped.entries, DataFileCacheSizes::default()).unwrap();

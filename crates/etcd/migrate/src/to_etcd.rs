@@ -101,7 +101,8 @@ fn complete_restore(data_dir: &Path, store: &mut OpenedMemberDir) -> Result<(), 
 
 /// Durably writes a Go etcd `member` directory.
 fn write_member_dir(store: &OpenedMemberDir, dir: &Path) -> Result<(), ConversionError> {
-    let (snap, wal) = (dir.join("snap"), dir.join("wal"));
+    let snap = dir.join("snap");
+    let wal = dir.join("wal");
     [&snap, &wal].into_iter().try_for_each(|dir| create_dir(dir))?;
 
     let mut reader = store.machine.values().file().export_reader().map_err(ExportError::from)?;
@@ -134,7 +135,8 @@ fn write_log<W: Write>(store: &OpenedMemberDir, cluster: &Membership, out: W, pa
     if applied != Position::ZERO {
         check(log.write_snapshot(cluster))?;
     }
-    let (reader, last) = (store.log.reader(), store.recovered.last);
+    let reader = store.log.reader();
+    let last = store.recovered.last;
     let mut next = applied.index + 1;
     while next <= last {
         let entries = reader.read(next, last, READ_BYTES)?;

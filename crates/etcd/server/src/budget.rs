@@ -105,7 +105,8 @@ impl Budget {
 
     /// Like [`Self::admits`], as if the limit were higher by `headroom`.
     pub(crate) fn admits_with_headroom(&self, wanted: usize, headroom: usize) -> bool {
-        let (rule, held) = (self.0.rule, self.0.held.load(SeqCst));
+        let rule = self.0.rule;
+        let held = self.0.held.load(SeqCst);
         let admits = rule.is_small(held.saturating_add(wanted))
             || rule.raised_by(headroom).admits(self.total(), held, wanted)
             || (self.is_prompt() && rule.for_prompt_holder().admits(self.total(), held, wanted));
@@ -165,7 +166,8 @@ impl Budget {
         self.grant();
 
         // Slots need no polling: the release of the connection's last one admits a waiter.
-        let (since, must_poll) = (Instant::now(), !self.0.rule.admits(usize::MAX, 0, usize::MAX));
+        let since = Instant::now();
+        let must_poll = !self.0.rule.admits(usize::MAX, 0, usize::MAX);
         loop {
             let result = if must_poll {
                 timeout(overload_retry_delay(since.elapsed()), &mut granted).await
@@ -233,7 +235,8 @@ impl Reservation {
 
     /// Resizes even beyond the limit.
     pub(crate) fn resize(&mut self, amount: usize) {
-        let (account, change) = (&*self.budget.0, amount.wrapping_sub(std::mem::replace(&mut self.amount, amount)));
+        let account = &*self.budget.0;
+        let change = amount.wrapping_sub(std::mem::replace(&mut self.amount, amount));
         if change == 0 {
             return;
         }
@@ -331,7 +334,8 @@ mod tests {
     #[test]
     fn canceled_waiters_do_not_accumulate() {
         let budget = Budget::new(FairShare::slots(1));
-        let (_held, mut first) = (budget.charge(1), Box::pin(budget.reserve(1)));
+        let _held = budget.charge(1);
+        let mut first = Box::pin(budget.reserve(1));
         assert!((&mut first).now_or_never().is_none());
         assert!((0..1000).all(|_| budget.reserve(1).now_or_never().is_none()));
         assert!(budget.waiters().len() < 10);

@@ -183,7 +183,8 @@ impl Transport {
     /// Probes a peer's host for the failure detector.
     pub(crate) fn probe_host(&self, probe: HostProbe) {
         let Some(address) = self.peer(probe.peer).and_then(|peer| peer.link.probe_address()) else { return };
-        let (events, received) = (self.events.clone(), self.shared.metrics.peer_received(probe.peer));
+        let events = self.events.clone();
+        let received = self.shared.metrics.peer_received(probe.peer);
         let report = move |outcome| drop(events.send(PeerEvent::HostProbed(probe, outcome)));
         spawn(probe_host(address, probe.timeout, move || received.get(), report));
     }

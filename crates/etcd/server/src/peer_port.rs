@@ -173,7 +173,8 @@ async fn serve_connection(
     let Some((stream, _)) = acceptor.accept((socket, from), schemes, IDLE_TIMEOUT, add_watchdog).await else { return };
 
     let service = service_fn(move |request| {
-        let (gate, timed_out) = (gate.clone(), timed_out.clone());
+        let gate = gate.clone();
+        let timed_out = timed_out.clone();
         async move {
             let is_bootstrapping = gate.bootstrap_identity.get().is_some();
             Ok::<_, Infallible>(match gate.ctx.get() {
@@ -235,7 +236,8 @@ async fn handle_request(
 
 async fn reply(request: Request<Incoming>, ctx: &PeerPortState, timed_out: WriteTimedOutFlag) -> PeerResponse {
     let identity = &ctx.transport.shared.identity;
-    let (path, method) = (request.uri().path(), request.method());
+    let path = request.uri().path();
+    let method = request.method();
     match (path, method) {
         (RAFT, &Method::POST) => with_identity(ctx, false, post(request, ctx).await),
         (SNAPSHOT, &Method::POST) => with_identity(ctx, false, snapshot_post(request, ctx).await),
@@ -407,7 +409,8 @@ async fn lease_query(request: Request<Incoming>, ctx: &PeerPortState) -> PeerRes
 ///
 /// Other callers than Quorate, which sends no user agent, do not retry. They get the local list instead of an error, as from Go etcd.
 async fn members(request: &Request<Incoming>, ctx: &PeerPortState) -> PeerResponse {
-    let (handle, mut leadership) = (&ctx.membership.handle, ctx.status.leadership());
+    let handle = &ctx.membership.handle;
+    let mut leadership = ctx.status.leadership();
     let mut members = if ctx.status.status().epoch <= FIRST_TERM {
         handle.members().await
     } else if request.uri().path_and_query().is_some_and(|target| target == MEMBERS_WAIT) {

@@ -197,7 +197,8 @@ impl MemberRunner {
                     status: parts.status.clone(),
                 }));
 
-                let (integrity, journal) = (parts.status.integrity().clone(), parts.journal.clone());
+                let integrity = parts.status.integrity().clone();
+                let journal = parts.journal.clone();
                 spawn(integrity.monitor(parts.root.clone(), repairs, move |event, text| journal.warn(event, text)));
                 parts.run(config, ready, commands).await
             }
@@ -213,7 +214,8 @@ impl MemberRunner {
 /// Records a failed start in the journal, alongside the other causes of downtime.
 fn record_start_failure(config: &Config, error: &StartError) {
     let disk = Layout::of(&config.data_dir).disk(Disk::real);
-    let (source, event) = (Source::Member(config.name.clone()), journal::Event::StartFailed { error: error.to_string() });
+    let source = Source::Member(config.name.clone());
+    let event = journal::Event::StartFailed { error: error.to_string() };
     let line = journal::encode(&source, &event, &format!("{source} failed to start: {error}"));
     if let Err(io_error) = Journal::append_offline(&disk, &format_timestamp(wall().0), &line) {
         warn!(%io_error, "could not write to the journal");

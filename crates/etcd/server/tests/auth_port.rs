@@ -87,8 +87,10 @@ async fn probe_rpcs(connection: &AuthChannel) -> Vec<(&'static str, Code)> {
     fn code(result: Result<impl Sized, Status>) -> Code {
         result.err().map_or(Code::Ok, |status| status.code())
     }
-    let (mut kv, mut lease) = (KvClient::new(connection.clone()), LeaseClient::new(connection.clone()));
-    let (mut maintenance, mut cluster) = (MaintenanceClient::new(connection.clone()), ClusterClient::new(connection.clone()));
+    let mut kv = KvClient::new(connection.clone());
+    let mut lease = LeaseClient::new(connection.clone());
+    let mut maintenance = MaintenanceClient::new(connection.clone());
+    let mut cluster = ClusterClient::new(connection.clone());
     let range = |key: &str| pb::RangeRequest { key: key.to_owned().into(), ..Default::default() };
     let put = |key: &str| pb::PutRequest { key: key.to_owned().into(), ..Default::default() };
     let wrapped = |request| pb::TxnRequest {
@@ -323,7 +325,8 @@ async fn login_and_token_check_without_quorum_end_no_watch() {
     let mut cluster = Cluster::start(2, |config| config.bcrypt_cost = 4).await;
     enable_auth(&cluster.client(0).channel).await;
     cluster.kill(1).await;
-    let (rpc, login) = (("etcdserverpb.Auth/Authenticate", ""), r#"{"name":"root","password":"root's"}"#);
+    let rpc = ("etcdserverpb.Auth/Authenticate", "");
+    let login = r#"{"name":"root","password":"root's"}"#;
     let (login, watch) = tokio::join!(
         Transport::Grpc.send(cluster.address(0), Transport::Grpc.request(rpc, login, &CLIENTV3)),
         // The member cannot tell whether a peer has issued this token.

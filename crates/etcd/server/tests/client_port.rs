@@ -223,7 +223,8 @@ async fn pending_linearizable_reads_do_not_block_serializable_reads() {
     let before = counter_value(&cluster, "etcd_mvcc_range_total").await;
     let waiting: Vec<_> = (0..40)
         .map(|_| {
-            let (mut kv, everything) = (kv.clone(), everything.clone());
+            let mut kv = kv.clone();
+            let everything = everything.clone();
             tokio::spawn(async move { kv.range(everything).await })
         })
         .collect();
@@ -260,7 +261,8 @@ async fn reads_wait_for_response_memory() {
         };
         let reads: Vec<_> = (0..16)
             .map(|_| {
-                let (mut kv, request) = (kv.clone(), request.clone());
+                let mut kv = kv.clone();
+                let request = request.clone();
                 tokio::spawn(async move { kv.range(request).await })
             })
             .collect();

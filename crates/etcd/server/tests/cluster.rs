@@ -89,7 +89,8 @@ async fn leader_transfers_leadership_on_shutdown() {
 /// Writes increasing numbers to `key` until stopped, failing over between members. Returns the last acknowledged and the last
 /// attempted number.
 async fn count_up(key: String, clients: Vec<Client>, stop: watch::Receiver<bool>) -> (u64, u64) {
-    let (mut acknowledged, mut number) = (0, 0);
+    let mut acknowledged = 0;
+    let mut number = 0;
     let mut member = key.len();
     while !*stop.borrow() {
         number += 1;
@@ -288,7 +289,8 @@ async fn nospace_alarm_clears_after_delay() {
 async fn clearing_nospace_does_not_lift_corrupt_alarm() {
     let cluster = Cluster::start(1, |config| {
         config.target_cluster_version = Some(etcd_wire::version::Version::V3_5);
-        (config.quota_backend_bytes, config.alarm_clear_delay) = (Some(1 << 20), Duration::ZERO);
+        config.quota_backend_bytes = Some(1 << 20);
+        config.alarm_clear_delay = Duration::ZERO;
     })
     .await;
     let client = cluster.client(0);

@@ -27,7 +27,8 @@ async fn space_is_released(written_megabytes: u64, after_compaction: impl AsyncF
     let client = cluster.client(0);
     let file = cluster.configs[0].data_dir.join("member/snap/db");
     let wait_until = async |condition: &dyn Fn(u64) -> bool| {
-        let (start, megabytes) = (Instant::now(), || (file.metadata().unwrap().blocks() * 512) >> 20);
+        let start = Instant::now();
+        let megabytes = || (file.metadata().unwrap().blocks() * 512) >> 20;
         while !condition(megabytes()) {
             assert!(start.elapsed() < Duration::from_secs(60), "data file occupies {} MiB", megabytes());
             tokio::time::sleep(Duration::from_millis(50)).await;

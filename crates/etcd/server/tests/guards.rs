@@ -32,7 +32,8 @@ async fn browser_transports_reject_unlisted_hosts_and_origins() {
         config.cors = vec!["http://ours".into()];
     })
     .await;
-    let (address, foreign) = (cluster.address(0), [("host", "other.example")]);
+    let address = cluster.address(0);
+    let foreign = [("host", "other.example")];
     assert_eq!(Transport::GrpcHttp1.call(address, PUT, REQUEST, &foreign).await, Outcome::Http(421));
     assert_eq!(Transport::GrpcHttp1.call(address, PUT, REQUEST, &[]).await, Outcome::Http(404));
     let [mut absolute, mut repeated] = [(); 2].map(|()| Transport::JsonHttp1.request(PUT, REQUEST, &[]));
@@ -85,7 +86,9 @@ async fn a_port_serves_only_its_own_apis() {
 #[tokio::test]
 async fn a_call_ends_when_its_timeout_expires() {
     let cluster = Cluster::start(1, |_| {}).await;
-    let (address, lock, short) = (cluster.address(0), r#"{"name":"bA=="}"#, [("grpc-timeout", "50m")]);
+    let address = cluster.address(0);
+    let lock = r#"{"name":"bA=="}"#;
+    let short = [("grpc-timeout", "50m")];
     assert_eq!(Transport::Grpc.call(address, LOCK, lock, &[]).await, Outcome::Served);
     for transport in TRANSPORTS.into_iter().filter(|&transport| transport != Transport::WebSocket) {
         assert_eq!(transport.call(address, LOCK, lock, &short).await, Outcome::Failed(Code::DeadlineExceeded), "{transport:?}");

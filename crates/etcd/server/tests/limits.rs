@@ -37,7 +37,8 @@ async fn messages_have_the_same_limits_on_every_transport() {
     let range = format!(r#"{{"request_range":{KEY}}}"#);
     let wide = |ops| format!(r#"{{"success":[{}]}}"#, vec![&range[..]; ops].join(","));
     let deep = |levels| [r#"{"success":[{"request_txn":"#.repeat(levels), wide(1), "}]}".repeat(levels)].concat();
-    let (invalid, exhausted) = (Outcome::Failed(Code::InvalidArgument), Outcome::Failed(Code::ResourceExhausted));
+    let invalid = Outcome::Failed(Code::InvalidArgument);
+    let exhausted = Outcome::Failed(Code::ResourceExhausted);
     for transport in TRANSPORTS {
         let cases = [
             (PUT, put(limit), invalid),
@@ -129,7 +130,8 @@ async fn one_connection_cannot_exhaust_the_stream_memory() {
         let (mut sender, connection) =
             hyper::client::conn::http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
         tokio::spawn(connection);
-        let (request, mut open) = (transport.request(WATCH, &watch, &[]), Vec::new());
+        let request = transport.request(WATCH, &watch, &[]);
+        let mut open = Vec::new();
         let is_rejected = |response: &hyper::Response<_>| {
             response.status() == 503 || response.headers().get("grpc-status").is_some_and(|code| code == "14")
         };

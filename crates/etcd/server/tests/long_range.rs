@@ -43,7 +43,8 @@ fn txn(requests: impl IntoIterator<Item = Request>) -> TxnRequest {
 /// Transactions that write 12 MB in 12 revisions, out of key order.
 fn seed_txns() -> impl Iterator<Item = TxnRequest> {
     let put = |number: usize| {
-        let (key, value) = (format!("k/{:04}", number * 7 % KEYS), vec![number as u8; 9_400 + number]);
+        let key = format!("k/{:04}", number * 7 % KEYS);
+        let value = vec![number as u8; 9_400 + number];
         Request::RequestPut(PutRequest { key: key.into(), value: value.into(), ..Default::default() })
     };
     (0..KEYS).step_by(100).map(move |first| txn((first..first + 100).map(put)))
@@ -193,9 +194,11 @@ async fn streamed_range_matches_reference() {
 #[tokio::test]
 async fn stalled_client_does_not_block_compaction_and_gets_error() {
     let cluster = seeded(Cluster::start(1, |config| config.response_stall_timeout = Duration::from_secs(1)).await).await;
-    let (first, second) = (start_stalled_range(&cluster, false).await, start_stalled_range(&cluster, false).await);
+    let first = start_stalled_range(&cluster, false).await;
+    let second = start_stalled_range(&cluster, false).await;
     let compressed = start_stalled_range(&cluster, true).await;
-    let (mut early_socket, mut late_socket) = (start_websocket_range(&cluster).await, start_websocket_range(&cluster).await);
+    let mut early_socket = start_websocket_range(&cluster).await;
+    let mut late_socket = start_websocket_range(&cluster).await;
     // Exceed the member's stall timeout.
     tokio::time::sleep(Duration::from_secs(7)).await;
     cluster.client(0).put("k/1199", "newer").await.unwrap();
@@ -286,7 +289,8 @@ async fn cheap_reads_do_not_wait_behind_sorts() {
 async fn serializable_read_on_other_thread_sees_acknowledged_writes() {
     let cluster = Cluster::start(1, |_| {}).await;
     let pairs = (0..4).map(|pair| {
-        let (writer, mut reader) = (cluster.client(0), KvClient::new(cluster.client(0).channel));
+        let writer = cluster.client(0);
+        let mut reader = KvClient::new(cluster.client(0).channel);
         async move {
             let key = format!("key{pair}");
             for value in 0..300 {

@@ -24,7 +24,8 @@ async fn writes_beyond_the_replica_limit_wait() {
     let client = cluster.client(1 - leader);
     cluster.kill(leader).await;
     until("leader loss was not detected", async || client.status().await.unwrap().leader == 0).await;
-    let (value, clients) = ("x".repeat(1 << 20), Vec::from_iter((0..WRITES).map(|_| cluster.client(1 - leader))));
+    let value = "x".repeat(1 << 20);
+    let clients = Vec::from_iter((0..WRITES).map(|_| cluster.client(1 - leader)));
     let restart = async {
         let pending = format!("etcd_server_proposals_pending {WRITES}\n");
         until("some writes are not waiting", async || cluster.http(1 - leader, "/metrics").await.1.contains(&pending)).await;
@@ -76,7 +77,8 @@ async fn largest_writes_wait_under_a_small_memory_limit() {
 async fn flood_of_writes_waits_in_its_own_connection() {
     let mut cluster = Cluster::start(2, |config| config.election_timeout = Duration::from_secs(4)).await;
     let leader = cluster.leader().await;
-    let (flooder, quiet) = (cluster.client(1 - leader), cluster.client(1 - leader));
+    let flooder = cluster.client(1 - leader);
+    let quiet = cluster.client(1 - leader);
     cluster.kill(leader).await;
     let value = "x".repeat(1_000_000);
     let has_metric = async |line: &str| cluster.http(1 - leader, "/metrics").await.1.contains(line);
@@ -132,7 +134,8 @@ async fn unfinished_uploads_neither_fail_nor_block_other_connections() {
         // Together they exceed the share of one connection, which is 18 MiB.
         let (resume, resumed) = tokio::sync::watch::channel(false);
         let calls = Vec::from_iter((0..25).map(|_| {
-            let (end, mut resumed) = (end.clone(), resumed.clone());
+            let end = end.clone();
+            let mut resumed = resumed.clone();
             let end = async move { resumed.wait_for(|&is_resumed| is_resumed).await.map(|_| end).unwrap() };
             let body = stream::iter([start.clone()]).chain(stream::once(end)).map(|data| Ok::<_, Infallible>(Frame::data(data)));
             sender.send_request(hyper::Request::from_parts(head.clone(), StreamBody::new(body.boxed())))

@@ -31,7 +31,8 @@ async fn send(cluster: &Cluster, spec: PeerRequest<'_>) -> (u16, String) {
 async fn peer_rejections_match_etcd() {
     let cluster = Cluster::start(1, |_| {}).await;
     let member = cluster.members[0].as_ref().unwrap();
-    let (member_id, id) = (format!("{:x}", member.id()), format!("{:x}", member.cluster_id()));
+    let member_id = format!("{:x}", member.id());
+    let id = format!("{:x}", member.cluster_id());
     let version_headers = [("x-server-version", "3.5.16"), ("x-min-cluster-version", "3.0.0")];
     let cluster_headers =
         [version_headers[0], version_headers[1], ("x-etcd-cluster-id", id.as_str()), ("x-raft-to", member_id.as_str())];
@@ -67,7 +68,8 @@ async fn peer_port_serves_members_and_version() {
     let cluster = Cluster::start(1, |_| {}).await;
     let get = |path| send(&cluster, PeerRequest { method: Method::GET, path, headers: &[], body: b"" });
     let id = cluster.members[0].as_ref().unwrap().id();
-    let (peer, client) = (cluster.configs[0].listen_peer_urls[0].as_str(), cluster.address(0));
+    let peer = cluster.configs[0].listen_peer_urls[0].as_str();
+    let client = cluster.address(0);
     let members = format!("[{{\"id\":{id},\"peerURLs\":[\"{peer}\"],\"name\":\"m1\",\"clientURLs\":[\"http://{client}\"]}}]\n");
     assert_eq!(get("/members").await, (200, members));
     assert!(get("/version").await.1.starts_with(r#"{"etcdserver":"3.6.18","etcdcluster":""#));

@@ -91,13 +91,15 @@ async fn next(reader: &mut OwnedReadHalf) -> (u8, u32, Vec<u8>) {
 
 /// Removes the complete gRPC messages from the start of `body`, and returns their count.
 fn take_messages(body: &mut Vec<u8>) -> usize {
-    let (mut offset, mut count) = (0, 0);
+    let mut offset = 0;
+    let mut count = 0;
     while let Some(&[a, b, c, d]) = body.get(offset + 1..offset + 5) {
         let end = offset + 5 + u32::from_be_bytes([a, b, c, d]) as usize;
         if end > body.len() {
             break;
         }
-        (offset, count) = (end, count + 1);
+        offset = end;
+        count += 1;
     }
     body.drain(..offset);
     count
@@ -164,7 +166,8 @@ async fn follower_handles_burst_of_lease_renewals() {
         writer.write_all(&bytes).await.expect("write requests");
         writer
     });
-    let (mut body, mut renewed) = (Vec::new(), 0);
+    let mut body = Vec::new();
+    let mut renewed = 0;
     while renewed < RENEWALS {
         let (kind, _, payload) = next(&mut reader).await;
         assert!(![RST_STREAM, GOAWAY].contains(&kind), "after {renewed} renewals: {}", String::from_utf8_lossy(&payload));

@@ -27,7 +27,8 @@ async fn options_and_head_probes_succeed() {
         assert_eq!(status(&send(address, "OPTIONS", path).await), "200", "{path}");
     }
     for path in ["/health", "/readyz", "/livez", "/version", "/metrics", "/quorate/status"] {
-        let (get, head) = (send(address, "GET", path).await, send(address, "HEAD", path).await);
+        let get = send(address, "GET", path).await;
+        let head = send(address, "HEAD", path).await;
         assert_eq!((status(&get), status(&head)), ("200", "200"), "{path}");
         assert!(get.split_once("\r\n\r\n").unwrap().1.len() > 1 && head.ends_with("\r\n\r\n"), "{path}: {head}");
     }

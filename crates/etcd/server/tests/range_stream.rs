@@ -20,7 +20,8 @@ async fn fill(client: &Client, keys: usize, value_bytes: usize) {
 
 /// Merges the chunks with protobuf semantics. Also returns the size of the largest chunk.
 async fn merged(mut chunks: Streaming<RangeStreamResponse>) -> Result<(RangeResponse, usize), Status> {
-    let (mut response, mut largest) = (RangeResponse::default(), 0);
+    let mut response = RangeResponse::default();
+    let mut largest = 0;
     while let Some(chunk) = chunks.message().await? {
         assert!(
             response.header.is_none() && response.count == 0 && !response.more,

@@ -59,7 +59,9 @@ async fn wait_for_problem(cluster: &Cluster, index: usize, severity: Option<Seve
 
 #[tokio::test]
 async fn election_waits_for_the_member_that_has_the_forgotten_write() {
-    let (intact, reverted, lagging) = (0, 1, 2);
+    let intact = 0;
+    let reverted = 1;
+    let lagging = 2;
     let mut cluster = Cluster::start(3, |_| {}).await;
     copy_disk(&mut cluster, reverted).await;
     write_with_evidence(&cluster, reverted, lagging).await;

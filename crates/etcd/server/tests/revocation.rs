@@ -216,7 +216,8 @@ async fn snapshots_and_streamed_ranges_end_with_the_permission() {
 async fn denied_compaction_is_reported_until_one_succeeds() {
     let fixture = Fixture::start(TokenKind::Simple).await;
     let is_reported = async || fixture.cluster.http(0, "/quorate/status").await.1.contains(r#""has_denied_compaction":true"#);
-    let (mut alice, mut root) = (KvClient::new(fixture.log_in("alice").await), KvClient::new(fixture.log_in("root").await));
+    let mut alice = KvClient::new(fixture.log_in("alice").await);
+    let mut root = KvClient::new(fixture.log_in("root").await);
     let compaction = pb::CompactionRequest { revision: 2, physical: false };
 
     alice.compact(compaction).await.unwrap_err();

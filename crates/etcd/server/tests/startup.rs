@@ -67,7 +67,8 @@ async fn member_restarted_without_quorum_is_live_but_not_ready() {
     let mut grpc = TcpStream::connect(cluster.address(0)).await.unwrap();
     grpc.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").await.unwrap();
     assert!(cluster.client(0).status().await.unwrap().errors.concat().contains("this member is starting"));
-    let (range, request) = (("etcdserverpb.KV/Range", "v3/kv/range"), r#"{"key":"YQ==","serializable":true}"#);
+    let range = ("etcdserverpb.KV/Range", "v3/kv/range");
+    let request = r#"{"key":"YQ==","serializable":true}"#;
     let reads = TRANSPORTS.map(|transport| transport.call(cluster.address(0), range, request, &[]));
     assert_eq!(futures_util::future::join_all(reads).await, TRANSPORTS.map(|_| Outcome::Failed(Code::Unavailable)));
     let mut frame = [0; 9];

@@ -81,7 +81,8 @@ async fn operator_upgrades_downgrades_and_cancels_through_a_follower() {
     let mut cluster = Cluster::start(3, |config| config.downgrade_check_time = Duration::from_millis(50)).await;
     wait_for_state(&cluster, "3.6.0", "").await;
     let leader = cluster.leader().await;
-    let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let follower = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     for (action, version, expected) in [
         (Validate.into(), "3.5.33", "3.6"),
         (Validate.into(), "v3.5", "wrong downgrade target version format"),

@@ -56,7 +56,8 @@ async fn one_intact_member_repairs_the_other_two() {
     // Member 0 alone campaigns in time, so its log is the longest.
     let mut cluster = Cluster::unstarted(3, |_| {});
     for config in &mut cluster.configs[1..] {
-        (config.election_timeout, config.early_election) = (Duration::from_secs(50), false);
+        config.election_timeout = Duration::from_secs(50);
+        config.early_election = false;
     }
     let [first, second, third] = [0, 1, 2].map(|index| Server::start(cluster.configs[index].clone()));
     for (index, member) in <[_; 3]>::from(tokio::join!(first, second, third)).into_iter().enumerate() {

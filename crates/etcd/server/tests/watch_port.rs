@@ -282,7 +282,8 @@ async fn history_is_replayed_from_disk_after_restart() {
     }
     assert!(responses > 2, "{responses}");
     for (number, event) in (0..).zip(received) {
-        let (now, before) = (event.kv.unwrap(), event.prev_kv);
+        let now = event.kv.unwrap();
+        let before = event.prev_kv;
         assert_eq!((now.mod_revision, now.value), (number + 2, number.to_string().repeat(2000).into()));
         assert_eq!(before.map(|kv| kv.mod_revision), Some(number + 2 - 7).filter(|&revision| revision >= 2));
     }

@@ -118,7 +118,8 @@ fn owner(dir: &Path) -> Result<WalOwner, OpenError> {
 
 /// Copies a separate WAL directory.
 fn duplicate_log(from: &Path, to: &Path) -> Result<Disk, OpenError> {
-    let (source, copy) = (Disk::real(from), Disk::working_copy(to, from));
+    let source = Disk::real(from);
+    let copy = Disk::working_copy(to, from);
     let from = &Layout::of(from);
     let _lock = lock_shared(&source, from)?;
     copy.create_dir("log").map_err(disk_error(&copy, DiskOperation::Create, "log"))?;

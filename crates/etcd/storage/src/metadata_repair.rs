@@ -45,7 +45,8 @@ pub fn repair_metadata(dirs: &MemberDirs, now: Duration) -> Result<(), OpenError
 }
 
 fn repair_file(root: &Disk, disk: &Disk, name: &str, now: Duration) -> Result<(), OpenError> {
-    let (copy_name, temp_name) = (copy_name(name), format!("{name}.tmp"));
+    let copy_name = copy_name(name);
+    let temp_name = format!("{name}.tmp");
     match (read_intact(disk, name)?, read_intact(disk, &copy_name)?) {
         (Some(text), copy) if copy.as_ref() != Some(&text) => replace_file(disk, &temp_name, &copy_name, text.as_bytes())?,
         (None, Some(copy)) => {

@@ -143,7 +143,8 @@ impl BlankDir {
         entries: Vec<Entry>,
         options: DataFileCacheSizes,
     ) -> Result<OpenedMemberDir, DataError> {
-        let (mut data_file_dir, mut machine) = (None, None);
+        let mut data_file_dir = None;
+        let mut machine = None;
         let created = self.create_member(identity, hard_state, entries, |disk| {
             let created = DataFileDir::open(disk, identity, options)?;
             machine = Some(created.create_empty()?.publish()?);

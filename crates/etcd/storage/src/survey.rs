@@ -32,7 +32,8 @@ pub struct SurveyedDirs {
 impl SurveyedDirs {
     /// `open` must return read-only disks. Returns `None` if no file identifies a member.
     pub fn open(layout: &Layout, wal_dir: Option<&Path>, open: fn(&Path) -> Disk) -> Result<Option<SurveyedDirs>, OpenError> {
-        let (data, separate) = (layout.disk(open), wal_dir.map(open));
+        let data = layout.disk(open);
+        let separate = wal_dir.map(open);
         let _locks = separate.iter().chain([&data]).map(lock).collect::<Result<_, _>>()?;
         let mut damage = Vec::new();
         let marker = required(MarkerFile::read(&data), data.describe(MARKER), &mut damage)?;

@@ -200,7 +200,8 @@ fn verify_owner(data: &Disk, disk: &Disk, identity: Identity, recorded: &Recorde
         Some(owner) => owner.to_string(),
         None => "no WAL".to_owned(),
     };
-    let (data, configured) = (data.describe(""), disk.describe(""));
+    let data = data.describe("");
+    let configured = disk.describe("");
     Err(OpenError::WalMismatch { identity, data, log: recorded.dir.clone(), configured, found })
 }
 
@@ -221,7 +222,8 @@ fn is_shared(data: &Disk, disk: &Disk, owner: &WalOwner) -> bool {
 fn ensure_unused(data: &Disk, disk: &Disk, own_ids: &[u64]) -> Result<Option<u64>, OpenError> {
     let owner = WalOwner::read(disk)?;
     if let Some(owner) = owner.as_ref().filter(|owner| !own_ids.contains(&owner.id)) {
-        let (dir, found) = (disk.describe(""), owner.to_string());
+        let dir = disk.describe("");
+        let found = owner.to_string();
         return Err(if owner.data == data.describe("") {
             OpenError::OrphanedWal { dir, owner: found }
         } else {

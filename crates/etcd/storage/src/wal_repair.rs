@@ -68,7 +68,8 @@ fn repair_member(dirs: &MemberDirs, error: OpenError, now: Duration) -> Result<(
         return Err(error);
     }
     let LockedDir::Member(member) = lock_dirs(dirs.clone(), LogOptions::default())? else { return Err(error) };
-    let (root, identity) = (&member.disk, member.identity);
+    let root = &member.disk;
+    let identity = member.identity;
     let machine = match DataFileDir::open(root, identity, DataFileCacheSizes::default())?.load() {
         Err(failure) if failure.damage().is_none() => return Err(failure.into()),
         loaded => loaded.ok().flatten(),
@@ -127,7 +128,8 @@ impl CorruptWal<'_> {
     /// Plans the repair, and records its start.
     fn plan(self, error: OpenError, now: Duration) -> Result<LogRepair, OpenError> {
         let Some(damage) = wal_damage(&error) else { return Err(error) };
-        let (cause, identity) = (error.to_string(), self.identity);
+        let cause = error.to_string();
+        let identity = self.identity;
         let is_end_lost = matches!(error, OpenError::EntriesLost { .. });
         let plan = match LogRepair::plan(self.wal, identity, self.covered, is_end_lost)? {
             Some(plan) if self.has_peers || plan.lost().is_none() => plan,

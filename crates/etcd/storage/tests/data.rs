@@ -125,10 +125,12 @@ fn file_backed_keyspace_matches_in_memory_model() {
 fn mixed_flush_sizes_match_model() {
     let disk = MemoryDisk::new();
     // The model flushes each change individually.
-    let (mut store, mut model) = (bootstrap(&disk).unwrap(), bootstrap(&MemoryDisk::new()).unwrap().machine);
+    let mut store = bootstrap(&disk).unwrap();
+    let mut model = bootstrap(&MemoryDisk::new()).unwrap().machine;
     for puts in [120, 1, 60, 2, 30] {
         for number in 0..puts {
-            let (key, value) = (format!("k{}", number % 7).into(), vec![number as u8; 100 + number * 37 % 3_000].into());
+            let key = format!("k{}", number % 7).into();
+            let value = vec![number as u8; 100 + number * 37 % 3_000].into();
             let put = Command::Put(PutRequest { key, value, ..Default::default() });
             assert_eq!(apply(&mut store.machine, put.clone()), apply(&mut model, put));
             assert!(flush(&mut model));
@@ -222,7 +224,9 @@ fn sector_corruption_is_never_silent() {
     drop(store);
     let path = "data/keyspace.data";
     let bytes = disk.bytes(path);
-    let (mut detected_at_open, mut detected_on_read, mut harmless) = (0, 0, 0);
+    let mut detected_at_open = 0;
+    let mut detected_on_read = 0;
+    let mut harmless = 0;
     for sector in 0..bytes.len() / 512 {
         if bytes[sector * 512..(sector + 1) * 512].iter().all(|&byte| byte == 0) {
             continue;
@@ -279,7 +283,8 @@ fn snapshot_stream_round_trips() {
         let _ = apply(&mut store.machine, model.step());
         assert!(flush(&mut store.machine));
         assert_eq!(stream.head().applied, at);
-        let (announced, mut chunks) = (stream.content_bytes(), Vec::new());
+        let announced = stream.content_bytes();
+        let mut chunks = Vec::new();
         while let Some(chunk) = stream.next_chunk(700).unwrap() {
             chunks.push(chunk);
         }
@@ -446,7 +451,8 @@ fn disk_operations_are_deterministic() {
         flush(&mut reopened.machine);
         (disk.operations(), disk.bytes("data/keyspace.data"))
     };
-    let (first, second) = (run(), run());
+    let first = run();
+    let second = run();
     assert_eq!(first.0, second.0);
     assert!(first.1 == second.1, "the files differ");
 }

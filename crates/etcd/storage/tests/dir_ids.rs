@@ -25,7 +25,8 @@ fn dir_id_is_generated_once() {
 
 #[test]
 fn save_is_crash_atomic() {
-    let (before, after) = (dir_ids("1=a,2=b"), dir_ids("1=a,2=b,3=c"));
+    let before = dir_ids("1=a,2=b");
+    let after = dir_ids("1=a,2=b,3=c");
     for operation in 0.. {
         let disk = MemoryDisk::new();
         disk.create_dir("").unwrap();

@@ -129,7 +129,8 @@ fn journal_sync_covers_rotated_file() {
     let disk = MemoryDisk::new();
     storage::FileSystem::create_dir(&disk, "").unwrap();
     let mut journal = Journal::open(&disk.disk()).unwrap();
-    let (mut lines, mut rotated) = (0, false);
+    let mut lines = 0;
+    let mut rotated = false;
     while !rotated {
         journal.append("2026-12-18T16:49:07Z", &format!("stood for election: no heartbeat {lines}")).unwrap();
         lines += 1;

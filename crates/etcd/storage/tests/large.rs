@@ -56,7 +56,8 @@ fn large_queries_and_commands() {
             flush(machine);
         }
     }
-    let (key, range_end) = (Bytes::from_static(b"/registry/"), Bytes::from_static(b"/registry0"));
+    let key = Bytes::from_static(b"/registry/");
+    let range_end = Bytes::from_static(b"/registry0");
     let all = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
 
     let counted = timed("count", || read(machine, RangeRequest { count_only: true, ..all.clone() }));
@@ -64,7 +65,8 @@ fn large_queries_and_commands() {
     let keys = timed("keys only", || read(machine, RangeRequest { keys_only: true, ..all.clone() }));
     assert_eq!(keys.kvs.len(), KEYS);
     timed("all keys in pages of 1,000", || {
-        let (mut from, mut found) = (key.clone(), 0);
+        let mut from = key.clone();
+        let mut found = 0;
         loop {
             let page = read(machine, RangeRequest { key: from, keys_only: true, limit: PAGE, ..all.clone() });
             found += page.kvs.len();

@@ -91,7 +91,8 @@ fn lossy_disk_keeps_only_synced_entries() {
 #[test]
 fn wal_recovers_from_interrupted_preallocation() {
     let dir = TestDir::new("zeros");
-    let (disk, options) = (Disk::real(&dir.0), LogOptions { preallocate_bytes: 100 << 10, ..LogOptions::default() });
+    let disk = Disk::real(&dir.0);
+    let options = LogOptions { preallocate_bytes: 100 << 10, ..LogOptions::default() };
     let mut log = Log::create(&disk, options, IDENTITY, Position::ZERO, HardState::default()).unwrap();
     write(&mut log, 1..=10);
     log.close().unwrap();

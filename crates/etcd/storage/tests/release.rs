@@ -73,7 +73,8 @@ fn try_release(store: &OpenedMemberDir) -> Result<io::Result<u64>, DataError> {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "holes are punched on Linux only")]
 fn disk_usage_shrinks_after_compaction() {
-    let (dir, mut rng) = (tempfile::tempdir().unwrap(), Rng::new(1));
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = Rng::new(1);
     let disk = Disk::real(dir.path());
     let file = || std::fs::metadata(dir.path().join("data/keyspace.data")).unwrap();
     let mut store = open(&disk);
@@ -82,7 +83,8 @@ fn disk_usage_shrinks_after_compaction() {
         assert!(!store.machine.values().file().has_space_to_release());
         compact(&mut store);
         assert!(store.machine.values().file().has_space_to_release());
-        let (before, expected) = (file().blocks(), observable_state(&store.machine));
+        let before = file().blocks();
+        let expected = observable_state(&store.machine);
         release(&store);
         assert!(file().blocks() < before / 5, "round {round}: {} of {before} blocks", file().blocks());
         assert!(release(&store) < 1 << 20, "round {round}: existing holes were punched again");
@@ -95,7 +97,8 @@ fn disk_usage_shrinks_after_compaction() {
 
 #[test]
 fn reused_pages_are_not_punched() {
-    let (disk, mut rng) = (MemoryDisk::new(), Rng::new(6));
+    let disk = MemoryDisk::new();
+    let mut rng = Rng::new(6);
     let mut store = open(&disk.disk());
     fill(&mut store, &mut rng, 1_000);
     compact(&mut store);
@@ -120,7 +123,8 @@ fn pinned_pages_are_not_punched() {
     let mut store = open(&MemoryDisk::new().disk());
     fill(&mut store, &mut Rng::new(2), 300);
     let old = Query::Range(RangeRequest { key: "0".into(), range_end: "\0".into(), revision: 150, ..RangeRequest::default() });
-    let (view, expected) = (store.machine.read_view(), store.machine.read(old.clone()));
+    let view = store.machine.read_view();
+    let expected = store.machine.read(old.clone());
     compact(&mut store);
     let while_held = release(&store);
     assert!(expected.is_ok() && view.read(&old) == expected && view.is_intact());
@@ -139,8 +143,10 @@ fn failed_punch_is_reported_but_not_fatal() {
         compact(&mut store);
         store
     };
-    let (working, failing) = (MemoryDisk::new(), MemoryDisk::new());
-    let (reference, mut store) = (compacted(&working), compacted(&failing));
+    let working = MemoryDisk::new();
+    let failing = MemoryDisk::new();
+    let reference = compacted(&working);
+    let mut store = compacted(&failing);
     assert!(release(&reference) > 0);
     // The last operation of a release is a hole punch.
     failing.crash_after(working.operations() - failing.operations() - 1);
@@ -176,7 +182,8 @@ fn releasing_trailing_space_is_crash_safe() {
     const MARK: u8 = 0xab;
     let marked = |disk: &MemoryDisk| disk.bytes("data/keyspace.data").chunks(4096).filter(|page| **page == [MARK; 4096]).count();
     for operations in 0.. {
-        let (disk, mut rng) = (MemoryDisk::new(), Rng::new(operations));
+        let disk = MemoryDisk::new();
+        let mut rng = Rng::new(operations);
         let mut store = open(&disk.disk());
         fill(&mut store, &mut Rng::new(5), 20);
         for value in std::iter::repeat_n(vec![MARK; 250_000], 24).chain([Vec::new()]) {
@@ -187,7 +194,8 @@ fn releasing_trailing_space_is_crash_safe() {
         compact(&mut store);
         // Each commit lets redb release more trailing free space.
         (0..4).for_each(|_| flush(&mut store));
-        let (before, expected) = (marked(&disk), observable_state(&store.machine));
+        let before = marked(&disk);
+        let expected = observable_state(&store.machine);
         disk.crash_after(operations);
         let released = try_release(&store);
         let restarted = disk.after_power_failure(&mut rng);

@@ -19,19 +19,22 @@ fn scrub(file: &DataFile, seed: u64) -> Result<Option<Damage>, ScrubError> {
 }
 
 fn flip(disk: &Disk, offset: u64) {
-    let (file, mut byte) = (disk.open(FILE).unwrap(), [0]);
+    let file = disk.open(FILE).unwrap();
+    let mut byte = [0];
     file.read_at(offset, &mut byte).unwrap();
     file.write_at(offset, &[byte[0] ^ 1]).unwrap();
 }
 
 #[test]
 fn pages_that_the_scrub_ignores_are_never_read() {
-    let (disk, mut rng) = (crate::memory::MemoryDisk::new().disk(), Rng::new(1));
+    let disk = crate::memory::MemoryDisk::new().disk();
+    let mut rng = Rng::new(1);
     let mut store = open(&disk);
     fill(&mut store, &mut rng, 40);
     compact(&mut store);
     fill(&mut store, &mut rng, 30);
-    let (expected, mut ignored) = (observable_state(&store.machine), 0);
+    let expected = observable_state(&store.machine);
+    let mut ignored = 0;
     for page in 2..disk.open(FILE).unwrap().len().unwrap() / PAGE {
         let offset = page * PAGE + rng.below(PAGE);
         flip(&disk, offset);
@@ -74,7 +77,8 @@ fn scrub_tolerates_hole_punching_and_pins_no_space_while_it_waits() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = open(&Disk::real(dir.path()));
     fill(&mut store, &mut Rng::new(1), 800);
-    let (file, mut released) = (store.machine.values().file().clone(), None);
+    let file = store.machine.values().file().clone();
+    let mut released = None;
     let wait = |_| {
         released.get_or_insert_with(|| {
             compact(&mut store);

@@ -61,7 +61,8 @@ fn requests(criterion: &mut Criterion) {
 fn appends(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("append of a hundred entries");
     group.throughput(Throughput::Elements(BATCH));
-    let (first, second) = (append(0), append(BATCH));
+    let first = append(0);
+    let second = append(BATCH);
     // The first append on a stream is a full message. Later ones use the compact encoding.
     let setup = || {
         let mut encoder = msgapp::Encoder::new();
@@ -79,7 +80,8 @@ fn appends(criterion: &mut Criterion) {
             BatchSize::SmallInput,
         );
     });
-    let (mut head, mut bytes) = (BytesMut::new(), BytesMut::new());
+    let mut head = BytesMut::new();
+    let mut bytes = BytesMut::new();
     let mut encoder = msgapp::Encoder::new();
     encoder.encode(&first, &mut head);
     encoder.encode(&second, &mut bytes);

@@ -56,7 +56,8 @@ impl ConfChange {
     pub fn decode(data: &[u8]) -> Result<(u64, Option<MemberChange>), Malformed> {
         let conf_change =
             pb::ConfChange::decode(data).map_err(|source| Malformed::Protobuf { message_type: "raftpb.ConfChange", source })?;
-        let (id, node) = (conf_change.id(), conf_change.node_id());
+        let id = conf_change.id();
+        let node = conf_change.node_id();
         if node == 0 {
             return Ok((id, None));
         }

@@ -132,7 +132,9 @@ mod tests {
         let decode = |data: Bytes| Request::parse(data).unwrap().command();
         assert_eq!(decode(version(7, "3.5.0")), Ok(Some(Command::ClusterVersion("3.5.0".into()))));
         let published = Attributes { name: "m<1>".into(), client_urls: vec!["http://a:2".into()] };
-        let (id, name, client_urls) = (0xabc, published.name.clone(), published.client_urls.clone());
+        let id = 0xabc;
+        let name = published.name.clone();
+        let client_urls = published.client_urls.clone();
         let expected = Command::MemberAttributes { id, name, client_urls };
         assert_eq!(decode(attributes(7, NodeId(0xabc), &published)), Ok(Some(expected)));
     }

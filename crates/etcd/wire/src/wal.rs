@@ -191,7 +191,8 @@ impl<R: Read> SegmentReader<R> {
             if sector.iter().all(|&byte| byte == 0) {
                 return true;
             }
-            (bytes, offset) = (rest, offset + length);
+            bytes = rest;
+            offset += length;
         }
         false
     }
@@ -217,7 +218,8 @@ impl WalReader {
     /// Returns `None` for a checksum record.
     fn decode(&mut self, bytes: &[u8]) -> Result<Option<Record>, RecordError> {
         let RawRecord { kind, checksum, data } = RawRecord::decode(bytes).map_err(RecordError::Envelope)?;
-        let (checksum, data) = (checksum.unwrap_or(0), data.unwrap_or_default());
+        let checksum = checksum.unwrap_or(0);
+        let data = data.unwrap_or_default();
         let kind = kind.unwrap_or(0);
         if kind == kind::CHECKSUM {
             // The oldest remaining segment continues a deleted one, so its initial checksum cannot be verified.
@@ -286,7 +288,8 @@ mod tests {
     }
 
     fn read(segments: &[&[u8]]) -> Result<Vec<Record>, WalError> {
-        let (mut reader, mut records) = (WalReader::default(), Vec::new());
+        let mut reader = WalReader::default();
+        let mut records = Vec::new();
         for (number, bytes) in segments.iter().enumerate() {
             let mut segment = SegmentReader::new(*bytes, bytes.len() as u64, number + 1 == segments.len());
             while let Some(record) = reader.next(&mut segment)? {

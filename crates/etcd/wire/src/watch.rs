@@ -35,7 +35,8 @@ pub fn watch_response(header: ResponseHeaderWithoutRevision, response: &WatchRes
     match &response.payload {
         WatchPayload::Created => message.created = true,
         WatchPayload::Rejected(rejection) => {
-            (message.created, message.canceled) = (true, true);
+            message.created = true;
+            message.canceled = true;
             message.cancel_reason = rejection.reason().to_owned();
         }
         WatchPayload::Canceled => message.canceled = true,

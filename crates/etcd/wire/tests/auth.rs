@@ -78,7 +78,8 @@ fn decoded(request: &InternalRaftRequest) -> Result<Option<Command>, String> {
 #[test]
 fn logged_password_decodes_to_a_hash() {
     let add = |password: &'static str, hashed_password: &'static str| {
-        let (name, options) = ("alice".into(), Some(UserAddOptions { no_password: false }));
+        let name = "alice".into();
+        let options = Some(UserAddOptions { no_password: false });
         let add = pb::LoggedUserAdd { name, password: password.into(), options, hashed_password: hashed_password.into() };
         let header = Some(RequestHeader { id: 7, username: "root".into(), auth_revision: 3 });
         InternalRaftRequest { header, auth_user_add: Some(add), ..InternalRaftRequest::default() }

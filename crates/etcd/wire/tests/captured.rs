@@ -81,7 +81,8 @@ fn decodes_leader_and_follower_messages() {
 
 #[test]
 fn appends_are_contiguous() {
-    let (mut index, mut commits) = (2, Vec::new());
+    let mut index = 2;
+    let mut commits = Vec::new();
     for (term, body) in bodies(appends()) {
         let Body::Append { previous, entries, commit } = body else { panic!("not an append: {body:?}") };
         assert_eq!((term, previous.index), (2, index));
@@ -170,16 +171,19 @@ fn go_member_attributes() -> Command {
 
 #[test]
 fn decodes_streams_of_etcd_3_7() {
-    let (go, local) = (NodeId(0xdd14_5194_9b2b_9879), NodeId(0x5359_0e96_9527_b4ee));
+    let go = NodeId(0xdd14_5194_9b2b_9879);
+    let local = NodeId(0x5359_0e96_9527_b4ee);
     let body = |received| match received {
         ReceivedMessage::Message(envelope) => Some(envelope.message.body),
         ReceivedMessage::LinkHeartbeat => None,
         ReceivedMessage::Ignored { kind } => panic!("ignored type {kind}"),
     };
-    let (mut decoder, mut input) = (frame::MessageStreamDecoder::new(go), &include_bytes!("captured/message-3.7.1.bin")[..]);
+    let mut decoder = frame::MessageStreamDecoder::new(go);
+    let mut input = &include_bytes!("captured/message-3.7.1.bin")[..];
     assert_eq!(std::iter::from_fn(|| decoder.decode(&mut input).unwrap()).filter_map(body).count(), 21);
 
-    let (mut decoder, mut input) = (msgapp::Decoder::new(local, go), &include_bytes!("captured/msgapp-3.7.1.bin")[..]);
+    let mut decoder = msgapp::Decoder::new(local, go);
+    let mut input = &include_bytes!("captured/msgapp-3.7.1.bin")[..];
     let mut commands = Vec::new();
     for append in std::iter::from_fn(|| decoder.decode(&mut input).unwrap()).filter_map(body) {
         let Body::Append { entries, .. } = append else { panic!("not an append: {append:?}") };

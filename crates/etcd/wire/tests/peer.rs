@@ -164,7 +164,8 @@ proptest! {
         steps in vec((0..4usize, 0..8u8, prop_oneof![1..20usize, 4000..4200usize]), 1..30),
         chunk in prop_oneof![1..20usize, 1..20_000usize],
     ) {
-        let (mut term, mut last) = (3, Position::new(2, 10));
+        let mut term = 3;
+        let mut last = Position::new(2, 10);
         let mut encoder = msgapp::Encoder::new();
         let mut decoder = msgapp::Decoder::new(LOCAL, REMOTE);
         for (count, choice, length) in steps {
@@ -398,7 +399,8 @@ fn consecutive_appends_use_compact_frames() {
         encoder.encode(&from_remote(term, body), &mut out);
         out[0]
     };
-    let (full, compact) = (2, 1);
+    let full = 2;
+    let compact = 1;
     assert_eq!(send(3, (2, 10), &[(2, 11)]), full, "first append on the connection");
     assert_eq!(send(3, (2, 11), &[(3, 12)]), full, "the previous entry has an older term");
     assert_eq!(send(3, (3, 12), &[(3, 13), (3, 14)]), compact);
@@ -447,7 +449,8 @@ fn large_entries_are_encoded_without_copying() {
         let entries = vec![Entry { position: Position::new(3, index + 1), kind: EntryKind::Command, data: data.clone() }];
         from_remote(3, Body::Append { previous: Position::new(3, index), entries, commit: 0 })
     };
-    let (mut encoder, mut out) = (msgapp::Encoder::new(), GatherBuffer::default());
+    let mut encoder = msgapp::Encoder::new();
+    let mut out = GatherBuffer::default();
     // A full append, a compact one, and a forwarded proposal.
     encoder.encode(&append(1), &mut out);
     encoder.encode(&append(2), &mut out);

@@ -68,7 +68,8 @@ fn compare(ours: &'static MessageType, reference: &MessageDescriptor, text: &str
     let (Ok(actual), Ok(expected)) = (actual, expected) else { return false };
     let encoded = expected.encode_to_vec();
     assert_eq!(DynamicMessage::decode(reference.clone(), &actual[..]).unwrap().encode_to_vec(), encoded, "{text}");
-    let (mut written, options) = (Vec::new(), SerializeOptions::new().use_proto_field_name(true).skip_default_fields(true));
+    let mut written = Vec::new();
+    let options = SerializeOptions::new().use_proto_field_name(true).skip_default_fields(true);
     expected.serialize_with_options(&mut serde_json::Serializer::new(&mut written), &options).unwrap();
     assert_eq!(
         to_json(ours, &encoded, JsonForm::Gateway),
@@ -79,7 +80,9 @@ fn compare(ours: &'static MessageType, reference: &MessageDescriptor, text: &str
 
 #[test]
 fn every_method_matches_protobuf_json_mapping() {
-    let (mut rng, mut accepted, mut rejected) = (Rng::new(1), 0, 0);
+    let mut rng = Rng::new(1);
+    let mut accepted = 0;
+    let mut rejected = 0;
     for service in DescriptorPool::decode(DESCRIPTORS).unwrap().services() {
         for method in service.methods() {
             let ours = MethodDescriptor::by_path(&format!("{}/{}", service.full_name(), method.name())).unwrap();

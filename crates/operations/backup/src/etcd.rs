@@ -29,7 +29,8 @@ impl Loader for EtcdLoader {
 
     fn load(&mut self, chunks: &mut dyn Iterator<Item = Bytes>) -> Result<EtcdMachine, ProductError> {
         let _ = std::fs::remove_dir_all(&self.0);
-        let (disk, sizes) = (Layout::current(&self.0).disk(Disk::real), DataFileCacheSizes::default());
+        let disk = Layout::current(&self.0).disk(Disk::real);
+        let sizes = DataFileCacheSizes::default();
         let OpenOutcome::Blank(blank) = open_keyspace(disk, LogOptions::default(), sizes)? else {
             return Err(format!("cannot empty {}", self.0.display()).into());
         };
@@ -102,7 +103,8 @@ impl Machine for EtcdMachine {
         if self.0.status().compacted != recorded.compacted {
             return Ok(None);
         }
-        let (mut state, view) = (self.0.begin_hash(0)?, self.0.read_view());
+        let mut state = self.0.begin_hash(0)?;
+        let view = self.0.read_view();
         let hash = std::iter::repeat_with(|| view.hash_step(&mut state, STEP_BUDGET)).flatten().next();
         self.0.end_hash(state);
         Ok(hash.map(|hash| hash.hash.into()))

@@ -34,7 +34,8 @@ pub(crate) struct Agent {
 impl Agent {
     /// Returns when the process must restart.
     pub(crate) async fn run(mut self) {
-        let (mut is_started, mut last_action) = (false, Instant::now());
+        let mut is_started = false;
+        let mut last_action = Instant::now();
         let [mut size_log, mut state_log, mut change_log, mut marks_log] = <[ChangeLog; 4]>::default();
         loop {
             match sizes::read(&self.args) {
@@ -76,7 +77,8 @@ impl Agent {
                     }
                 }
                 Some(action) => {
-                    (is_started, last_action) = (true, Instant::now());
+                    is_started = true;
+                    last_action = Instant::now();
                     let _ = self.main_thread.send(action);
                 }
                 None => {}

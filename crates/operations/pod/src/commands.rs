@@ -47,7 +47,9 @@ fn ready_leaders(poll: &Poll) -> usize {
 }
 
 pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode> {
-    let (pods, started, mut last_reason) = (Pods::new(args)?, Instant::now(), String::new());
+    let pods = Pods::new(args)?;
+    let started = Instant::now();
+    let mut last_reason = String::new();
     loop {
         let poll = pods.poll();
         let Err(reason) = check_scale_down(&pods.names, pods.sizes, &poll) else {
@@ -71,7 +73,8 @@ pub(crate) fn wait(args: &SetArgs, timeout: Duration) -> Result<ExitCode> {
 
 pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed: bool) -> Result<ExitCode> {
     let pods = Pods::new(args)?;
-    let (mut earlier, mut poll) = (pods.poll(), pods.poll());
+    let mut earlier = pods.poll();
+    let mut poll = pods.poll();
     pods.print(&poll);
     for name in lost {
         let ordinal = pods
@@ -82,7 +85,8 @@ pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed:
     }
     let checked = check_recovery(&pods.names, pods.ordinal, pods.sizes, [&earlier, &poll]);
     let parent = checked.map_err(|rejection| anyhow!("cannot recover: {}", rejection.describe(&pods.names)))?;
-    let (name, dir) = (pods.names.pod(pods.ordinal), PodDir::create(dir)?);
+    let name = pods.names.pod(pods.ordinal);
+    let dir = PodDir::create(dir)?;
     if dir.lineage()? != parent {
         bail!("--dir is not the directory of {name}; run the command in that pod");
     }
@@ -91,7 +95,8 @@ pub(crate) fn recover(args: &SetArgs, dir: &Path, lost: &[String], is_confirmed:
         println!("Make sure that no lost member still runs on an unreachable node. Then repeat the command with --yes.");
         return Ok(ExitCode::SUCCESS);
     }
-    let (lineage, started) = (parent.recovered_as(random_u64()), Instant::now());
+    let lineage = parent.recovered_as(random_u64());
+    let started = Instant::now();
     dir.request_recovery(lineage)?;
     while started.elapsed() < RECOVERY_TIMEOUT {
         if let Some(reason) = dir.recovery_failure() {
@@ -117,7 +122,8 @@ struct Pods {
 
 impl Pods {
     fn new(args: &SetArgs) -> Result<Pods> {
-        let ((names, ordinal), sizes) = (args.names()?, sizes::read(args)?);
+        let (names, ordinal) = args.names()?;
+        let sizes = sizes::read(args)?;
         Ok(Pods { names, ordinal, sizes, poller: Poller::new(args)?, runtime: Some(crate::run::runtime()?) })
     }
 

@@ -78,7 +78,8 @@ impl Poller {
 
     /// Returns no address only if DNS denies that the name exists. While DNS fails, an expected pod keeps its last addresses.
     async fn resolve(&self, host: &str, is_expected: bool) -> Result<Vec<SocketAddr>> {
-        let (resolver, port) = (Resolver::system(), self.args.port);
+        let resolver = Resolver::system();
+        let port = self.args.port;
         let absolute = format!("{host}.");
         let found = if is_expected { resolver.resolve(&absolute, port).await } else { resolver.lookup(&absolute, port).await };
         let error = match found {

@@ -25,8 +25,10 @@ pub(crate) fn run<P: Product + Send + 'static>(
     args: &MemberArgs,
     load: impl FnOnce(&PodNames, u8, u8) -> Result<P, ExitCode>,
 ) -> Result<ExitCode> {
-    let ((names, ordinal), sizes) = (args.set.names()?, sizes::read(&args.set)?);
-    let (mut poller, dir) = (Poller::new(&args.set)?, PodDir::create(&args.dir.path)?);
+    let (names, ordinal) = args.set.names()?;
+    let sizes = sizes::read(&args.set)?;
+    let mut poller = Poller::new(&args.set)?;
+    let dir = PodDir::create(&args.dir.path)?;
     poller.check_tls()?;
     let mut product = match load(&names, ordinal, sizes.desired) {
         Ok(product) => product,
@@ -48,7 +50,8 @@ pub(crate) fn run<P: Product + Send + 'static>(
     let volume =
         if product.has_data()? { Volume::Data(dir.lineage()?) } else { Volume::Empty { ticket: random_u64() | 1 << 63 } };
     let pod = Pod::new(names.clone(), ordinal, P::JOINING, sizes, volume, dir.marks());
-    let ((server, management), (main_thread, mut actions)) = (management::channel(), mpsc::unbounded_channel());
+    let (server, management) = management::channel();
+    let (main_thread, mut actions) = mpsc::unbounded_channel();
     let report = watch::Sender::new(pod.report());
     start_agent(
         args,
@@ -66,7 +69,8 @@ pub(crate) fn run<P: Product + Send + 'static>(
         },
     )?;
 
-    let (args, pod_dir) = (args.clone(), dir.clone());
+    let args = args.clone();
+    let pod_dir = dir.clone();
     let prepared = until_signal(move || {
         let next = match actions.blocking_recv() {
             Some(Action::Start(start)) => prepare(&args, &pod_dir, &mut product, &start),
@@ -91,7 +95,8 @@ fn check(args: &MemberArgs, product: &impl Product) -> Result<()> {
     if product.has_peer_tls() && args.cert_file.is_none() {
         bail!("the peers use TLS, so the pods' reports need it too; set --cert-file, --key-file and --ca-file");
     }
-    let (dir, data_dir) = (cli::paths::resolved(&args.dir.path), cli::paths::resolved(product.data_dir()));
+    let dir = cli::paths::resolved(&args.dir.path);
+    let data_dir = cli::paths::resolved(product.data_dir());
     let device = |path: &Path| path.ancestors().find_map(|path| path.metadata().ok()).map(|metadata| metadata.dev());
     if dir.starts_with(&data_dir) || device(&dir) != device(&data_dir) {
         bail!(
@@ -105,7 +110,8 @@ fn check(args: &MemberArgs, product: &impl Product) -> Result<()> {
 
 fn start_agent(args: &MemberArgs, agent: Agent) -> Result<()> {
     // The port has its own thread, because the agent blocks on a slow disk.
-    let (port_runtime, runtime) = (runtime()?, runtime()?);
+    let port_runtime = runtime()?;
+    let runtime = runtime()?;
     let state = port::PodState { report: agent.report.subscribe(), is_hung: agent.server.is_hung.clone() };
     port_runtime.block_on(async { port::open(args, state) })?;
     spawn("pod-port", move || port_runtime.block_on(std::future::pending()))?;

@@ -88,7 +88,8 @@ fn survey(args: &VerifyArgs) -> Result<(SurveyedDirs, LogSurvey, Report)> {
 }
 
 fn open(args: &VerifyArgs) -> Result<SurveyedDirs> {
-    let (dir, name) = (&args.data_dir, args.data_dir.display());
+    let dir = &args.data_dir;
+    let name = args.data_dir.display();
     let contents = match inspect_data_dir(dir) {
         Ok(Contents::Migrating) => {
             bail!("the migration of {name} was interrupted; start the member to complete it");

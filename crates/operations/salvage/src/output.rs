@@ -19,7 +19,8 @@ pub(crate) struct OutputDir {
 
 impl OutputDir {
     pub(crate) fn create(args: &SalvageArgs) -> Result<OutputDir> {
-        let (path, existed) = (resolved(&args.output), args.output.exists());
+        let path = resolved(&args.output);
+        let existed = args.output.exists();
         if let Some(source) = args.source.dirs().find(|source| path.starts_with(resolved(source))) {
             bail!("--output {} is inside {}; choose a directory outside it", path.display(), source.display());
         }

@@ -103,7 +103,8 @@ pub(crate) fn key_name(key: &[u8]) -> String {
 impl Report {
     pub(crate) fn new(product: &'static str, data_dir: &Path, damage: Vec<Damage>) -> Report {
         let convert = |Damage { component, file, detail }| DamagedFile { component: component.name(), file, detail };
-        let (data_dir, intact) = (data_dir.display().to_string(), damage.is_empty());
+        let data_dir = data_dir.display().to_string();
+        let intact = damage.is_empty();
         Report {
             product,
             data_dir,

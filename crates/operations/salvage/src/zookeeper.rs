@@ -59,7 +59,8 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
     tree.rebase(position, &ConfigZnodeContent::default());
     let mut cursor = tree.begin_snapshot();
     write_salvaged(&Disk::real(&output.staged()), position, std::iter::from_fn(|| cursor.next_chunk(CHUNK_BYTES)))?;
-    (salvage.keys, salvage.revision) = (tree.paths("/").len() as u64, position.zxid().cast_signed());
+    salvage.keys = tree.paths("/").len() as u64;
+    salvage.revision = position.zxid().cast_signed();
     salvage.output = args.output.display().to_string();
     salvage.next_step =
         format!("Start a standalone server with dataDir={}, without dataLogDir and server.N lines.", salvage.output);
@@ -68,8 +69,10 @@ pub(crate) fn salvage(args: &SalvageArgs, output: &OutputDir) -> Result<Report> 
 }
 
 fn open(args: &VerifyArgs) -> Result<Survey> {
-    let (name, log_dir) = (args.data_dir.display(), args.wal_dir.as_ref().unwrap_or(&args.data_dir));
-    let (data, log) = (Disk::read_only(&args.data_dir), Disk::read_only(log_dir));
+    let name = args.data_dir.display();
+    let log_dir = args.wal_dir.as_ref().unwrap_or(&args.data_dir);
+    let data = Disk::read_only(&args.data_dir);
+    let log = Disk::read_only(log_dir);
     if let Some(process) = writer_of(&log_dir.join(VERSION_DIR)) {
         bail!("{} is in use by process {process}; stop the server first", log_dir.display());
     }
@@ -104,7 +107,8 @@ fn writer_of(dir: &Path) -> Option<String> {
 
 fn load(survey: &Survey) -> Result<Tree> {
     let Some(snapshot) = &survey.snapshot else { return Ok(Tree::new(Settings::default())) };
-    let (mut reader, mut failure) = (snapshot.read()?, None);
+    let mut reader = snapshot.read()?;
+    let mut failure = None;
     let mut chunks = std::iter::from_fn(|| reader.next_chunk().map_err(|error| failure = Some(error)).ok()?);
     let tree = Tree::restore_with(Settings::default(), &mut chunks);
     if let Some(error) = failure {
@@ -117,7 +121,8 @@ fn load(survey: &Survey) -> Result<Tree> {
 /// Corruption in data that a valid snapshot has replaced is only a warning.
 fn report(args: &VerifyArgs, survey: &Survey, replay: &Replay) -> Report {
     let base = survey.snapshot.as_ref().map(PublishedSnapshot::position);
-    let (mut damage, mut obsolete) = (survey.damage.clone(), Vec::new());
+    let mut damage = survey.damage.clone();
+    let mut obsolete = Vec::new();
     for snapshot in &survey.corrupt_snapshots {
         let list = if Some(snapshot.position) > base { &mut damage } else { &mut obsolete };
         list.push(Damage::new(Component::Snapshot, &snapshot.file, &snapshot.detail));

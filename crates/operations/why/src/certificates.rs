@@ -30,7 +30,8 @@ pub(super) fn describe_failures(journals: &Journals) -> Option<String> {
         peers.insert(peer);
     }
     let lines = by_error.into_iter().map(|(error, sides)| {
-        let ([members, peers], error) = (sides.map(format_list), error.replace('\n', " "));
+        let [members, peers] = sides.map(format_list);
+        let error = error.replace('\n', " ");
         format!("  {members} cannot connect to {peers}: {error}\n")
     });
     Some(format!(

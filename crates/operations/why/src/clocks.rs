@@ -71,7 +71,9 @@ fn differences(entries: &[Entry]) -> Vec<(usize, usize, SignedDuration)> {
     }
     for ((first, second), mut samples) in pairs {
         samples.sort_unstable();
-        let (min, max, median) = (samples[0], samples[samples.len() - 1], samples[samples.len() / 2]);
+        let min = samples[0];
+        let max = samples[samples.len() - 1];
+        let median = samples[samples.len() / 2];
         let agree = samples.len() > 1 && max - min < SKEW_SPREAD_MAX && median.abs() > SKEW_MIN;
         let differ = agree || (min.abs() > VOTE_DELAY_MAX && max.abs() > VOTE_DELAY_MAX);
         found.push((first, second, if differ { median } else { SignedDuration::ZERO }));

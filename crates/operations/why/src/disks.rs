@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 pub(super) fn describe_full(journals: &Journals) -> Option<String> {
     let full = full_at(journals, Timestamp::MAX);
     let first = full.values().min_by_key(|entry| entry.at)?;
-    let (members, since) = (format_list(full.keys().copied().collect()), format_time(first.at));
+    let members = format_list(full.keys().copied().collect());
+    let since = format_time(first.at);
     let subject = if full.len() == 1 { format!("the disk of {members} has") } else { format!("the disks of {members} have") };
     Some(format!("Why: {subject} been full since {since}.\nWhat to do: {}. No restart is needed.\n", advice(journals, first)))
 }

@@ -69,7 +69,8 @@ pub(super) fn flapping(mut times: Vec<Timestamp>, at: Timestamp) -> Option<Strin
 /// Describes the last of `faults`.
 pub(super) fn describe_latest(faults: &[Fault<'_>]) -> Option<String> {
     let fault = faults.last()?;
-    let (leader, followers) = (&fault.period.leader, format_list(fault.followers()));
+    let leader = &fault.period.leader;
+    let followers = format_list(fault.followers());
     let length = fault.restored_at().map_or_else(
         || "and the journals show no recovery".to_owned(),
         |restored_at| format!("for {}", format_duration(restored_at.duration_since(fault.since()))),
@@ -146,7 +147,8 @@ impl Fault<'_> {
     }
 
     fn process_evidence(&self) -> Option<(&Entry, String)> {
-        let (since, until) = (self.since(), self.restored_at());
+        let since = self.since();
+        let until = self.restored_at();
         let entries = self.journals.between(since - SILENCE_MIN * 2, until.map_or(Timestamp::MAX, |until| until + TOLERANCE));
         let followers = self.followers();
         entries.filter(|entry| entry.member == self.period.leader || followers.contains(entry.member.as_str())).find_map(

@@ -68,7 +68,8 @@ pub(super) fn during<'a>(journals: &'a Journals, period: &'a LeaderPeriod, until
     for entry in journals.between(period.at, Timestamp::MAX) {
         let is_leader = entry.member == leader;
         if is_leader && entry.at > period.at && (entry.is_first || matches!(entry.event, Event::SteppedDown { .. })) {
-            (leads, has_stepped_down) = (false, true);
+            leads = false;
+            has_stepped_down = true;
         }
         if !leads && entry.at > until {
             break;
@@ -92,7 +93,8 @@ pub(super) fn during<'a>(journals: &'a Journals, period: &'a LeaderPeriod, until
             && open.restored_at.is_none()
             && recovery >= open.ends_with
         {
-            (open.restored_at, open.ends_with) = (Some(entry.at), Recovery::LeaderReceives);
+            open.restored_at = Some(entry.at);
+            open.ends_with = Recovery::LeaderReceives;
         }
     }
     all.sort_by_key(|interruption| interruption.since);

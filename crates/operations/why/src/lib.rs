@@ -192,7 +192,8 @@ fn describe_change(journals: &Journals, periods: &[LeaderPeriod], index: usize, 
 }
 
 fn outage_line(journals: &Journals, previous: &LeaderPeriod, period: &LeaderPeriod, cause: &LeadershipLossCause) -> String {
-    let (old, new) = (&previous.leader, &period.leader);
+    let old = &previous.leader;
+    let new = &period.leader;
     let unknown =
         |event: String| format!("Unknown: how long writes were unavailable. The journals do not record when {event}.\n");
     let Some(from) = cause.outage_start else { return unknown(format!("{old} last had a quorum")) };
@@ -220,7 +221,9 @@ fn outage_line(journals: &Journals, previous: &LeaderPeriod, period: &LeaderPeri
 
 fn leader_summary(journals: &Journals, period: &LeaderPeriod, next: Option<&LeaderPeriod>) -> String {
     let unit = if period.is_zookeeper { "epoch" } else { "term" };
-    let (leader, term, since) = (&period.leader, format!("{unit} {}", period.term), format_time(period.at));
+    let leader = &period.leader;
+    let term = format!("{unit} {}", period.term);
+    let since = format_time(period.at);
     let mut output = match next {
         None => format!("{leader} has been leader since {since} ({term})."),
         Some(_) => format!("{leader} became leader at {since} ({term})."),
@@ -284,7 +287,9 @@ fn clock_jump_notes(journals: &Journals, period: &LeaderPeriod, next: Option<&Le
     let output = journals.between(period.at, until).filter_map(|entry| {
         let jump = entry.clock_jump()?;
         let direction = if jump.is_positive() { "forward" } else { "back" };
-        let (seconds, member, at) = (jump.abs().as_secs_f64(), &entry.member, format_time(entry.at));
+        let seconds = jump.abs().as_secs_f64();
+        let member = &entry.member;
+        let at = format_time(entry.at);
         Some(format!(
             "Also: the clock jumped {direction} by {seconds:.3} s on {member} at {at}. Elections and leases do not use the \
              wall clock.\n"

@@ -203,7 +203,8 @@ fn check_single_ensemble(sources: &[LoadedJournal]) -> Result<()> {
 
 /// Concatenates all entries and makes their clock ids unique across journals.
 fn renumbered(sources: Vec<LoadedJournal>) -> Vec<Entry> {
-    let (mut all, mut used) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut used = 0;
     for source in sources {
         let max_clock = source.entries.iter().map(|entry| entry.clock).max().unwrap_or(0);
         all.extend(source.entries.into_iter().map(|entry| Entry { clock: entry.clock + used, ..entry }));

@@ -107,7 +107,8 @@ fn restarted_server_that_ends_an_old_election_round_shows_no_clock_skew() {
     let started = r#""kind":"started","cluster":null,"timeout_ms":10000"#;
     let elected = r#""kind":"election_ended","leader":"3","round":2,"votes":2,"voters":3,"down":0"#;
     let following = |leader, term| format!(r#""kind":"following","leader":"{leader}","term":{term}"#);
-    let (before, after) = (following(2, 1), following(3, 2));
+    let before = following(2, 1);
+    let after = following(3, 2);
     let directory = tempfile::tempdir().unwrap();
     for (server, events) in [
         (1, &[(10, started), (10, &before), (11, elected), (11, &after)][..]),

@@ -42,7 +42,8 @@ impl LocalEtcdCluster {
         let initial: Vec<String> =
             members.iter().zip(1..).map(|(member, number)| format!("m{number}={}", peer_url(member))).collect();
         let members = members.iter().zip(1..).map(|(member, number)| {
-            let (name, peer) = (format!("m{number}"), peer_url(member));
+            let name = format!("m{number}");
+            let peer = peer_url(member);
             let client = url(client_tls, &member.client_ip.to_string(), member.client_port);
             let listen_host = if member.namespace.is_some() { "0.0.0.0" } else { &member.peer_host };
             let listen = url(peer_tls, listen_host, member.peer_listen_port);

@@ -45,7 +45,8 @@ pub(super) async fn measure(options: &FailoverArgs) -> Result<String> {
     isolation::check_support()?;
     runs.iter().try_for_each(|run| FailoverTestCluster::check_installed(run.server, options))?;
     let listen = |kind| signal(kind).context("cannot handle signals");
-    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
     let dir = create_work_dir(options.dir.as_deref())?;
     let report = tokio::select! {
         report = run_batches(options, &runs, &dir) => report,

@@ -110,7 +110,8 @@ mod tests {
 
     #[test]
     fn existing_work_dir_is_not_reused() {
-        let (first, second) = (create_work_dir(None).unwrap(), create_work_dir(None).unwrap());
+        let first = create_work_dir(None).unwrap();
+        let second = create_work_dir(None).unwrap();
         assert_ne!(first, second);
         for dir in [first, second] {
             fs::remove_dir(dir).unwrap();

@@ -21,7 +21,9 @@ impl<'a> UsageMeter<'a> {
     }
 
     pub(super) fn stop(self, stats: RequestStats) -> LoadResult {
-        let (elapsed, client_after, after) = (self.started.elapsed(), client_usage(), usage(self.servers));
+        let elapsed = self.started.elapsed();
+        let client_after = client_usage();
+        let after = usage(self.servers);
         let samples = self.servers.iter().zip(self.before.into_iter().zip(after));
         let server_usage = |((address, _), (before, after)): (&(String, u32), (Usage, Usage))| ServerUsage {
             address: address.clone(),

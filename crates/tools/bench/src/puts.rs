@@ -23,9 +23,11 @@ pub(super) async fn send(client: KvClient<Channel>, config: WriterConfig) {
     let mut ticker = config.ticker();
     loop {
         ticker.tick().await;
-        let (mut client, config) = (client.clone(), config.clone());
+        let mut client = client.clone();
+        let config = config.clone();
         tokio::spawn(async move {
-            let (key, sent) = (next_key(), Instant::now());
+            let key = next_key();
+            let sent = Instant::now();
             let result = put(&mut client, key.clone(), Bytes::new()).await;
             config.report(key, sent, result.map_err(|error| format!("{error:#}")));
         });

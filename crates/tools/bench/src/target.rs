@@ -112,7 +112,8 @@ impl FailoverTestCluster {
         interval: Duration,
         outcomes: &mpsc::UnboundedSender<WriteOutcome>,
     ) -> Result<Vec<JoinHandle<()>>> {
-        let (addresses, now) = (self.client_addresses(), Instant::now());
+        let addresses = self.client_addresses();
+        let now = Instant::now();
         let mut writers = Vec::new();
         for (member, address) in addresses.iter().enumerate().filter(|(member, _)| Some(*member) != except) {
             let start = now + interval * member as u32 / addresses.len() as u32;

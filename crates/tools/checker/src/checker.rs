@@ -285,7 +285,9 @@ impl<R: Rules> Checker<R> {
     /// Records a violation. Only the first is kept, since it may cause the later ones.
     pub fn violate(&mut self, invariant: Invariant, detail: impl Into<String>) {
         if self.violation.is_none() {
-            let (seed, step, time) = (self.seed, self.steps, self.now);
+            let seed = self.seed;
+            let step = self.steps;
+            let time = self.now;
             self.violation = Some(Violation { invariant, detail: detail.into(), seed, step, time });
         }
     }

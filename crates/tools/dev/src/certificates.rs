@@ -85,7 +85,8 @@ impl CertificateDir {
 
     /// Returns the TLS settings for zoo.cfg, and writes the combined key and certificate file that ZooKeeper requires.
     pub fn zoo_cfg(&self) -> std::io::Result<String> {
-        let (store, ca) = (self.path("member-store.pem"), self.path("ca.pem"));
+        let store = self.path("member-store.pem");
+        let ca = self.path("ca.pem");
         std::fs::write(&store, [std::fs::read(self.path("member-key.pem"))?, std::fs::read(self.path("member.pem"))?].concat())?;
         let keys = ["ssl", "ssl.quorum"]
             .map(|prefix| format!("{prefix}.keyStore.location={store}\n{prefix}.trustStore.location={ca}\n"));
@@ -95,7 +96,9 @@ impl CertificateDir {
     /// Returns the TLS sections of an etcd configuration file.
     pub fn configuration(&self) -> String {
         let section = |name: &str| {
-            let (ca, cert, key) = (self.path("ca.pem"), self.path("member.pem"), self.path("member-key.pem"));
+            let ca = self.path("ca.pem");
+            let cert = self.path("member.pem");
+            let key = self.path("member-key.pem");
             format!(
                 "{name}-transport-security:\n  cert-file: {cert:?}\n  key-file: {key:?}\n  trusted-ca-file: {ca:?}\n  \
                  client-cert-auth: true\n"

@@ -232,7 +232,8 @@ impl ClusterView {
 
     /// Replaces a member's id with its name in events that were recorded before the id was known.
     fn replace_id_in_event_log(&mut self, index: usize) {
-        let (flavor, member) = (self.flavor, &self.members[index]);
+        let flavor = self.flavor;
+        let member = &self.members[index];
         if flavor == ClusterKind::Etcd {
             self.event_log.iter_mut().for_each(|entry| entry.text = entry.text.replace(&member.id, &member.name));
         }

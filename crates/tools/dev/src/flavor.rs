@@ -122,7 +122,8 @@ impl ClusterKind {
 
 fn etcd(member: &MemberPlan, members: &[MemberPlan]) -> String {
     let cluster: Vec<String> = members.iter().map(|member| format!("{}={}", member.name, member.peer())).collect();
-    let (client, peer) = (member.client(), member.peer());
+    let client = member.client();
+    let peer = member.peer();
     format!(
         "# Written by `quorate dev`. Starts this member by hand: quorate etcd --config-file {}\n\
          name: {}\n\

@@ -133,7 +133,8 @@ fn log_entry(cluster: &ClusterView, update: &MemberEvent) -> Option<LogEntry> {
             let report = member.report.as_ref()?;
             match report.role.as_str() {
                 "leader" => {
-                    let (term_label, pid) = (cluster.flavor.term_label(), member.pid().unwrap_or(0));
+                    let term_label = cluster.flavor.term_label();
+                    let pid = member.pid().unwrap_or(0);
                     Some(timestamped(format!("{} is leader in {term_label} {} (pid {pid})", member.name, report.term)))
                 }
                 // Followers are implied by the leader. A campaign is reported as a decision, with its reason.

@@ -21,7 +21,9 @@ impl Supervisor {
             return;
         }
         let Some(new) = plan::next(self.plans()) else { return };
-        let (endpoints, tls, url) = (self.endpoints(), self.tls(), new.peer());
+        let endpoints = self.endpoints();
+        let tls = self.tls();
+        let url = new.peer();
         self.cluster.log(format!("adding {} to the cluster", new.name));
         self.begin_change(move || MemberChangeResult::Added(new, add_member(endpoints, tls, url)));
     }
@@ -32,7 +34,9 @@ impl Supervisor {
         if !self.may_change() {
             return;
         }
-        let (endpoints, tls, name) = (self.endpoints(), self.tls(), self.cluster.members[last].name.clone());
+        let endpoints = self.endpoints();
+        let tls = self.tls();
+        let name = self.cluster.members[last].name.clone();
         let warning = self.cluster.unresponsive_peers_warning(last);
         self.cluster.log(format!("removing {name} from the cluster{warning}"));
         self.begin_change(move || MemberChangeResult::Removed(last, remove_member(endpoints, tls, name)));

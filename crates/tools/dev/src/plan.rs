@@ -100,7 +100,8 @@ impl ClusterLayout {
     fn of(options: &args::DevArgs) -> ClusterLayout {
         let flavor = ClusterKind::of(options);
         let base_port = options.base_port.unwrap_or(flavor.base_port());
-        let (added, removed) = (Vec::new(), Vec::new());
+        let added = Vec::new();
+        let removed = Vec::new();
         ClusterLayout {
             flavor,
             members: options.members,
@@ -172,7 +173,8 @@ pub(super) fn plan(options: &args::DevArgs) -> Result<Vec<MemberPlan>> {
 /// Plans a member numbered after all of `members`. Returns `None` if its ports are out of range.
 pub(super) fn next(members: &[MemberPlan]) -> Option<MemberPlan> {
     let last = members.iter().max_by_key(|member| member.number)?;
-    let (number, dir) = (last.number + 1, last.data_dir.parent()?);
+    let number = last.number + 1;
+    let dir = last.data_dir.parent()?;
     let name = format!("m{number}");
     let client_port = last.client_port.checked_add(PORT_STRIDE)?;
     client_port.checked_add(last.flavor.highest_offset())?;

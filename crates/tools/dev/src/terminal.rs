@@ -68,7 +68,8 @@ pub(super) fn boxed(title: &str, lines: Vec<Line>, width: usize, height: usize) 
 
 /// Pads or truncates a line to `width` columns and strips control characters.
 pub(super) fn fit(line: Line, width: usize, filler: char) -> Line {
-    let (mut fitted, mut used) = (Line::new(), 0);
+    let mut fitted = Line::new();
+    let mut used = 0;
     'line: for span in line {
         let mut text = String::new();
         for (ch, columns) in span.content().chars().filter_map(|ch| Some((ch, ch.width()?))) {

@@ -71,7 +71,8 @@ pub(super) fn write_continuously(target: TargetCluster, sender: UnboundedSender<
 }
 
 fn write(target: &TargetCluster, text: &str, sender: &UnboundedSender<SupervisorInput>) -> FinishedWrite {
-    let (at, start) = (wall_ms(), Instant::now());
+    let at = wall_ms();
+    let start = Instant::now();
     let _ = sender.send(SupervisorInput::WriteStarted(at));
     let result = match target.flavor {
         ClusterKind::Etcd => etcd_client::write_key(target.endpoints.clone(), target.tls.clone(), KEY, text),

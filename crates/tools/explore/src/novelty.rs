@@ -15,7 +15,8 @@ pub(crate) fn abstract_state(view: &ClusterView) -> u64 {
 }
 
 fn abstract_member(member: &MemberView, view: &ClusterView) -> [u8; 10] {
-    let (standing, last) = (&member.standing, member.standing.rank.1);
+    let standing = &member.standing;
+    let last = member.standing.rank.1;
     let ahead =
         |is_ahead: &dyn Fn(&MemberView) -> bool| view.members.iter().filter(|&other| is_ahead(other)).count().min(2) as u8;
     let (known_at, known) = &standing.memberships[0];

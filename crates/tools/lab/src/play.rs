@@ -54,7 +54,8 @@ pub(super) fn runs(story: &Story) -> Vec<RecordedRun> {
         runs.last_mut().expect("at least one run").steps.push(step);
     }
     for (recorded_run, (en, zh)) in runs.iter_mut().zip(story.run_names()) {
-        (recorded_run.en, recorded_run.zh) = (en.into(), zh.into());
+        recorded_run.en = en.into();
+        recorded_run.zh = zh.into();
     }
     runs
 }

@@ -119,7 +119,8 @@ mod tests {
     fn steps_are_split_at_faults_and_leader_changes() {
         for protocol in [SimTarget::Raft, SimTarget::Zab] {
             let mut options = SimOptions::new(7);
-            (options.protocol, options.seconds) = (protocol, 10);
+            options.protocol = protocol;
+            options.seconds = 10;
             let saved = record(&options);
             let last = saved.film.takes[0].steps.last().expect("last step");
             assert_eq!(
@@ -136,8 +137,8 @@ mod tests {
     fn recording_opens_at_violation() {
         let violated = (1..200).find_map(|seed| {
             let mut options = SimOptions::new(seed);
-            (options.disabled, options.seconds) =
-                (vec![SwitchableMechanism::PreVote, SwitchableMechanism::CheckQuorum, SwitchableMechanism::Lease], 10);
+            options.disabled = vec![SwitchableMechanism::PreVote, SwitchableMechanism::CheckQuorum, SwitchableMechanism::Lease];
+            options.seconds = 10;
             sim::run(&options).violation.map(|violation| (options, violation))
         });
         let (options, violation) = violated.expect("failing seed");

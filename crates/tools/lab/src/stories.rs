@@ -126,7 +126,8 @@ impl Story {
 /// Extracts a golden script's commands, grouped by step. Skips the expected output, which runs from `---` to the next blank line.
 fn commands(golden: &str) -> Vec<Vec<String>> {
     let mut steps: Vec<Vec<String>> = Vec::new();
-    let (mut in_output, mut starts_step) = (false, true);
+    let mut in_output = false;
+    let mut starts_step = true;
     for line in golden.lines().map(str::trim) {
         match line {
             "" => in_output = false,
@@ -156,7 +157,8 @@ mod tests {
                 story.captions.lines().next().is_some_and(|titles| titles.contains(" | ")),
                 "{id}.txt must start with an English and a Chinese title"
             );
-            let (steps, captions) = (commands(story.golden), story.paragraphs().collect::<Vec<_>>());
+            let steps = commands(story.golden);
+            let captions = story.paragraphs().collect::<Vec<_>>();
             assert_eq!(steps.len(), captions.len(), "{id}.txt must have one paragraph per step of {}.txt", story.path);
             for (step, (en, zh)) in captions.iter().enumerate() {
                 assert!(

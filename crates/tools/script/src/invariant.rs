@@ -191,7 +191,8 @@ pub(crate) fn logs_match(logs: &SmallMap<NodeId, &DiskImage>) -> Result<(), Viol
         for (&other, b) in logs.range(one..).skip(1) {
             let base = a.base.max(b.base);
             let above = |log: &DiskImage| log.entries.iter().filter(|entry| entry.position > base).cloned().collect::<Vec<_>>();
-            let (a, b) = (above(a), above(b));
+            let a = above(a);
+            let b = above(b);
             let shared = a.iter().rposition(|entry| b.iter().any(|theirs| theirs.position == entry.position));
             let Some(end) = shared.map(|at| at + 1) else { continue };
             if b.len() < end || a[..end] != b[..end] {
@@ -249,7 +250,8 @@ mod tests {
 
     #[test]
     fn committed_means_synced_on_a_quorum() {
-        let (full, empty) = (log(&[entry(1, 1, "x")]), log(&[]));
+        let full = log(&[entry(1, 1, "x")]);
+        let empty = log(&[]);
         let members = ClusterMembership::initial(&Configuration::of([NodeId(1), NodeId(2), NodeId(3)]));
         let mut one = SmallMap::from([(NodeId(1), &full), (NodeId(2), &empty), (NodeId(3), &empty)]);
         let commit = |synced: &SmallMap<NodeId, &DiskImage>| {

@@ -174,7 +174,8 @@ impl<P: Protocol> Member<P> {
     }
 
     fn add_replica(&self, core: P::Core, shared: &SharedChecker<P::Rules>, sends_probes: bool) -> Process<P> {
-        let (index, mut checker) = (checker::member_index(self.id), shared.borrow_mut());
+        let index = checker::member_index(self.id);
+        let mut checker = shared.borrow_mut();
         P::on_start(&mut checker, self.id, &self.disk.synced, self.is_original);
         checker.restored(index, self.machine.applied, None);
         checker.on_started(index, &reports::recovered_state(&self.disk.synced, self.machine.applied));
@@ -266,7 +267,8 @@ impl<P: Protocol> Member<P> {
 
     /// Describes the member's role, as a phrase that follows its id.
     pub(crate) fn describe_role(&self) -> String {
-        let (epoch, epoch_label) = (self.epoch, P::EPOCH);
+        let epoch = self.epoch;
+        let epoch_label = P::EPOCH;
         match self.role {
             _ if self.process.is_none() => "is down".into(),
             Role::Leader => format!("is leader in {epoch_label} {epoch}"),

@@ -33,7 +33,8 @@ pub(crate) struct InFlight<P: Protocol> {
 impl<P: Protocol> Clone for InFlight<P> {
     fn clone(&self) -> InFlight<P> {
         let InFlight { from, to, message, attachment, snapshot, text } = self;
-        let (message, attachment) = (message.clone(), attachment.clone());
+        let message = message.clone();
+        let attachment = attachment.clone();
         InFlight { from: *from, to: *to, message, attachment, snapshot: snapshot.clone(), text: text.clone() }
     }
 }

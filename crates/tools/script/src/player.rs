@@ -286,7 +286,8 @@ mod tests {
 
     fn random_command(rng: &mut Rng, count: u64) -> String {
         let mut member = || 1 + rng.below(count);
-        let (one, other) = (member(), member());
+        let one = member();
+        let other = member();
         match rng.below(26) {
             0 => format!("crash {one}"),
             1 => format!("kill {one}"),

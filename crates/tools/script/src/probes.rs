@@ -47,7 +47,8 @@ impl<P: Protocol> World<P> {
     pub(crate) fn poll_detector(&mut self, id: NodeId) -> CommandResult {
         let now = self.now;
         let member = self.member_mut(id)?;
-        let (leader, prober) = (member.core().monitored_leader(), &mut member.prober);
+        let leader = member.core().monitored_leader();
+        let prober = &mut member.prober;
         let expired = prober.unanswered.iter().take_while(|(expiry, _)| *expiry <= now).count();
         for (_, probe) in prober.unanswered.drain(..expired) {
             prober.detector.on_probe(now, probe, ProbeOutcome::Unanswered);
@@ -85,7 +86,8 @@ impl<P: Protocol> World<P> {
 
     /// A routine probe only measures the round-trip time, and is counted instead of printed.
     fn probe(&mut self, id: NodeId, probe: HostProbe, is_routine: bool) -> CommandResult {
-        let (now, peer) = (self.now, probe.peer);
+        let now = self.now;
+        let peer = probe.peer;
         let outcome = self.probe_outcome(id, peer)?;
         if outcome == ProbeOutcome::Unanswered {
             self.member_mut(id)?.prober.unanswered.push_back((now + probe.timeout, probe));

@@ -35,7 +35,8 @@ pub struct RecordedStep {
 impl RecordedStep {
     /// Merges frames into one that has the final state, all decisions and the links that dropped messages.
     pub(crate) fn merge(frames: Vec<RecordedStep>) -> Option<RecordedStep> {
-        let (mut lines, mut events) = (Vec::new(), Vec::new());
+        let mut lines = Vec::new();
+        let mut events = Vec::new();
         for frame in &frames {
             for event in &frame.events {
                 events.push(RecordedEvent { line: lines.len(), ..event.clone() });

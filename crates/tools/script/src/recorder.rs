@@ -98,7 +98,9 @@ impl<P: Protocol> World<P> {
 
     /// Queues a separate frame for a dropped message.
     pub(crate) fn record_drop(&mut self, envelope: &InFlight<P>, quiet: bool) {
-        let (from, to, name) = (envelope.from, envelope.to, P::name(&envelope.message));
+        let from = envelope.from;
+        let to = envelope.to;
+        let name = P::name(&envelope.message);
         let Some(recorder) = &mut self.recorder else { return };
         if quiet && recorder.exceeds_repeat_limit(from, to, name, false) {
             return;
@@ -156,7 +158,8 @@ impl<P: Protocol> World<P> {
 
     fn push_frame(&mut self, lines: Vec<(String, LineKind)>, message: Option<SentMessage>) {
         let (lines, kinds): (Vec<_>, Vec<_>) = lines.into_iter().unzip();
-        let (mut events, mut progress) = (Vec::new(), Vec::new());
+        let mut events = Vec::new();
+        let mut progress = Vec::new();
         for (line, kind) in kinds.into_iter().enumerate() {
             match kind {
                 LineKind::Decision { member, event, text } => events.push(RecordedEvent { member, event, text, line }),

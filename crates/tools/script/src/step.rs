@@ -37,7 +37,9 @@ impl<P: Protocol> World<P> {
             host.runner.consensus_mut().suspect_after_next_step();
             return self.step(id, Input::Timeout);
         }
-        let (now, mut outputs, mut inputs) = (self.now, Vec::new(), FollowUpInputs::<P>::new());
+        let now = self.now;
+        let mut outputs = Vec::new();
+        let mut inputs = FollowUpInputs::<P>::new();
         let Some(core) = &mut self.member_mut(id)?.process else { return Ok(()) };
         core.suspect_leader(now, &mut outputs);
         let committed = core.committed();
@@ -246,7 +248,8 @@ impl<P: Protocol> World<P> {
             self.complete_write(id, entry)?;
         }
         for members in changes {
-            let (now, mut outputs) = (self.now, Vec::new());
+            let now = self.now;
+            let mut outputs = Vec::new();
             let Some(core) = &mut self.member_mut(id)?.process else { return Ok(()) };
             P::reconfigure(core, now, &members, &mut outputs);
             let committed = core.committed();
@@ -381,11 +384,13 @@ impl<P: Protocol> World<P> {
         let is_muted = self.transcript.is_muted;
         let member = self.member_mut(id)?;
         if is_muted {
-            (member.epoch, member.role) = (epoch, role);
+            member.epoch = epoch;
+            member.role = role;
             return Ok(());
         }
         let before = member.describe_role();
-        (member.epoch, member.role) = (epoch, role);
+        member.epoch = epoch;
+        member.role = role;
         let after = member.describe_role();
         if after != before {
             self.emit(format!("{id} {after}"));

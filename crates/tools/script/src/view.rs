@@ -74,7 +74,8 @@ impl<P: Protocol> World<P> {
     }
 
     fn member_view(&self, member: &Member<P>) -> MemberView {
-        let (core, host) = (member.process.as_deref(), member.host());
+        let core = member.process.as_deref();
+        let host = member.host();
         let pending_writes = host.map_or(0, |host| host.calls.pending_writes().count());
         MemberView {
             id: member.id,

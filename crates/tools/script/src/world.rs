@@ -160,18 +160,21 @@ impl<P: Protocol> World<P> {
 
     /// Delivers one message and prints it with its effects.
     pub(crate) fn deliver(&mut self, envelope: InFlight<P>) -> CommandResult {
-        let (from, to) = (envelope.from, envelope.to);
+        let from = envelope.from;
+        let to = envelope.to;
         self.count_step(to)?;
         if self.transcript.is_muted && self.member(to)?.is_running() {
             return self.receive(envelope);
         }
-        let (name, description) = (P::name(&envelope.message), P::describe(&mut self.names, &envelope.message));
+        let name = P::name(&envelope.message);
+        let description = P::describe(&mut self.names, &envelope.message);
         let routine = self.auto_deliver && P::is_routine(&self.settings, &envelope.message);
         if !self.member(to)?.is_running() {
             return self.drop_message(envelope);
         }
         self.begin_frame()?;
-        let (before, non_routine_sent) = (self.transcript.len(), self.non_routine_sent);
+        let before = self.transcript.len();
+        let non_routine_sent = self.non_routine_sent;
         self.receive(envelope)?;
         let quiet = routine && self.transcript.len() == before && self.non_routine_sent == non_routine_sent;
         if quiet {
@@ -191,7 +194,8 @@ impl<P: Protocol> World<P> {
 
     /// Prints a dropped message. For a snapshot, also reports the failure to the sender.
     pub(crate) fn drop_message(&mut self, envelope: InFlight<P>) -> CommandResult {
-        let (from, to) = (envelope.from, envelope.to);
+        let from = envelope.from;
+        let to = envelope.to;
         let quiet = (self.auto_deliver || self.summarize_routine) && P::is_routine(&self.settings, &envelope.message);
         self.record_drop(&envelope, quiet);
         if quiet || self.transcript.is_muted {

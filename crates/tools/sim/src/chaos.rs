@@ -166,7 +166,8 @@ fn partition_network<P: SystemUnderTest>(world: &mut World<P>, fault: Fault) {
 
 fn reset<P: SystemUnderTest>(world: &mut World<P>) {
     let members = world.members.len() as u64;
-    let (one, other) = (world.rng.below(members) as usize, world.rng.below(members) as usize);
+    let one = world.rng.below(members) as usize;
+    let other = world.rng.below(members) as usize;
     if one != other {
         world.fault(Fault::Reset, || format!("between m{} and m{}", one + 1, other + 1));
         P::reset(world, one, other);

@@ -47,7 +47,8 @@ pub fn run_many(
     let started = Instant::now();
     let threads = std::thread::available_parallelism().map_or(1, |cores| cores.get());
     let total_suffix = if time_limit.is_some() { String::new() } else { format!(" of {}", seeds.clone().count()) };
-    let (mut finished, mut failed) = (0, 0);
+    let mut finished = 0;
+    let mut failed = 0;
     let show_progress = io::stderr().is_terminal();
     let deadline = time_limit.map(|time_limit| started + 2 * time_limit);
     let summary = search(seeds, &SimOptions { deadline, ..options.clone() }, threads, |outcome| {

@@ -64,7 +64,9 @@ pub(crate) fn on_calls_arrive<P: SystemUnderTest>(world: &mut World<P>, member: 
         return reject_calls(world, calls);
     }
     let committed_before = world.checker.borrow().committed.len() as u64;
-    let (mut requests, mut queries, mut local_queries) = (Vec::new(), Vec::new(), Vec::new());
+    let mut requests = Vec::new();
+    let mut queries = Vec::new();
+    let mut local_queries = Vec::new();
     for call in calls {
         world.workload.on_arrival(call.op(), committed_before);
         world.trace.record(world.time.now(), call.op() << 8 | 15, || {

@@ -57,8 +57,12 @@ impl RegisterMapCodec {
         if rest.len() < FIXED_BYTES {
             return Err(invalid("too short"));
         }
-        let (op, kind, key) = (rest.get_u64(), rest.get_u8(), rest.get_u16());
-        let (old, new, padding) = (rest.get_u64(), rest.get_u64(), rest.get_u16());
+        let op = rest.get_u64();
+        let kind = rest.get_u8();
+        let key = rest.get_u16();
+        let old = rest.get_u64();
+        let new = rest.get_u64();
+        let padding = rest.get_u16();
         // All bytes are equal if each equals the next. One slice comparison is much faster than a loop over bytes.
         let padding_valid = rest.split_first().is_none_or(|(&first, others)| first == op as u8 && rest.starts_with(others));
         if rest.len() != usize::from(padding) || !padding_valid {

@@ -145,7 +145,8 @@ impl SimDisk {
     /// Copies the durable state to a new disk.
     pub(crate) fn copy(&self, rng: Rng) -> SimDisk {
         let copy = SimDisk::new(rng);
-        let (from, mut to) = (self.state(), copy.state());
+        let from = self.state();
+        let mut to = copy.state();
         for (path, &inode) in from.durable_names.iter().filter(|(path, _)| from.durable_dirs.contains(parent_dir(path))) {
             let copied = to.files.len();
             to.files.push(from.files[inode].copy());

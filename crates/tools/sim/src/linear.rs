@@ -41,7 +41,9 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
         if let Some(observed) = operation.observed
             && observed != *register
         {
-            let (op, key, ordinal) = (operation.op, operation.key, operation.ordinal);
+            let op = operation.op;
+            let key = operation.key;
+            let ordinal = operation.ordinal;
             return Err(format!("operation {op} observed value {observed} in register {key} at {ordinal}; expected {register}"));
         }
         if let Some(change) = operation.change {
@@ -51,7 +53,9 @@ fn replay(operations: &[ClientOperationRecord]) -> Result<(), String> {
         if let Some(observed_version) = operation.version
             && observed_version != *version
         {
-            let (op, key, ordinal) = (operation.op, operation.key, operation.ordinal);
+            let op = operation.op;
+            let key = operation.key;
+            let ordinal = operation.ordinal;
             return Err(format!(
                 "operation {op} observed version {observed_version} of register {key} at {ordinal}; expected {version}"
             ));

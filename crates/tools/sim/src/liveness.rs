@@ -65,7 +65,8 @@ pub(crate) fn check_liveness<P: SystemUnderTest>(world: &mut World<P>) -> bool {
         return false;
     };
     world.workload.is_stopped = true;
-    let (changes, legitimate) = (world.checker.borrow().leader_changes, P::legitimate_leader_changes(&world.checker.borrow()));
+    let changes = world.checker.borrow().leader_changes;
+    let legitimate = P::legitimate_leader_changes(&world.checker.borrow());
     // `may_rejoin` can count a term that the core never synced. A term raised during the isolation is no excuse, unless a leader
     // had ordered that campaign, and it waited for a membership change.
     for (member, (mode, term_before)) in connectivity.iter_mut().zip(terms_before).enumerate() {
@@ -170,7 +171,8 @@ fn await_election<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> b
 /// log and cannot campaign yet.
 pub(crate) fn await_leader<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
     let timeout = world.plan.liveness_timeout();
-    let (tries, timeouts_max) = (if world.plan.has_slow_network() { 30 } else { 0 }, CATCH_UP_TIMEOUTS_MAX);
+    let tries = if world.plan.has_slow_network() { 30 } else { 0 };
+    let timeouts_max = CATCH_UP_TIMEOUTS_MAX;
     for waited in 0..timeouts_max {
         let keep_waiting = waited < tries || core.iter().any(|&member| world.members.is_applying(member));
         if !keep_waiting || world.members.agreed_leader(&world.checker, core).is_some() {
@@ -212,7 +214,9 @@ fn catch_up<P: SystemUnderTest>(world: &mut World<P>, leader: usize, rejoining: 
         rejoining.iter().map(|&member| checker.members[member].applied).min().unwrap_or(goal)
     };
     let mut catch_ups: Vec<CatchUp> = rejoining.iter().map(|&member| CatchUp::new(&world.checker, member)).collect();
-    let (mut reached, mut tries, mut write) = (applied(world), 0, None);
+    let mut reached = applied(world);
+    let mut tries = 0;
+    let mut write = None;
     while reached < goal {
         for _ in 0..ATTEMPTS_PER_TIMEOUT {
             if write.is_none_or(|write| !world.workload.is_pending(write)) {

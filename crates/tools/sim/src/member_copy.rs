@@ -125,7 +125,8 @@ impl<P: SystemUnderTest> MemberCopyInjector<P> {
     /// Steps the copy's core and executes its outputs.
     fn step(&mut self, time: &mut Timeline<P>, input: Input<Message<P>>) {
         let Some(mut copy) = self.running.take() else { return };
-        let (mut inputs, mut outputs) = (VecDeque::from([input]), Vec::new());
+        let mut inputs = VecDeque::from([input]);
+        let mut outputs = Vec::new();
         while let Some(input) = inputs.pop_front() {
             copy.core.step(time.now(), input, &mut outputs);
             inputs.extend(outputs.drain(..).filter_map(|output| self.execute(time, &mut copy.store, output)));
@@ -245,7 +246,8 @@ fn start_copy<P: SystemUnderTest>(world: &mut World<P>) {
 /// Opens the copied disk and starts a core through the normal startup path. Returns `None` if the disk holds no valid member,
 /// which is a violation.
 fn open_copy<P: SystemUnderTest>(world: &mut World<P>, original: usize) -> Option<MemberCopy<P>> {
-    let (disk, rng) = (world.members[original].disk.copy(world.copies.rng.fork()), world.copies.rng.fork());
+    let disk = world.members[original].disk.copy(world.copies.rng.fork());
+    let rng = world.copies.rng.fork();
     let disk = std::mem::replace(&mut world.members[original].disk, disk);
     let rng = std::mem::replace(&mut world.members[original].rng, rng);
     let copy = P::open(world, original).map(|(mut store, mut recovered)| {

@@ -65,7 +65,8 @@ impl<P: SystemUnderTest> World<P> {
     /// Queues a command outside an event of the replica.
     pub(crate) fn send_command(&mut self, member: usize, command: ProtocolCommand) {
         self.process(member).queues.commands.push_back(command);
-        let (incarnation, half) = (self.members[member].incarnation, MemberThread::Protocol);
+        let incarnation = self.members[member].incarnation;
+        let half = MemberThread::Protocol;
         self.schedule_after(Duration::ZERO, SimEvent::ThreadWakes { member, incarnation, half, stalled_until: Instant::ZERO });
     }
 

@@ -207,7 +207,8 @@ mod tests {
         let mut hosts = HostPlan::new(&crate::SimOptions::new(1), &mut Rng::new(1));
         hosts.stalls_connections = false;
         let mut network = Network::new(2, PathConditions { packet_loss: 100_000, ..conditions }, hosts, Rng::new(5));
-        let (mut last, mut before) = (Instant::ZERO, Instant::ZERO);
+        let mut last = Instant::ZERO;
+        let mut before = Instant::ZERO;
         for step in 0..1_000 {
             let Delivery::Arrives { at, duplicate_at: None, .. } = network.send(Instant::from_nanos(step), 0, 1, &mut last)
             else {

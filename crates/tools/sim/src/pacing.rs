@@ -30,7 +30,8 @@ pub(crate) struct LoadPacer {
 impl LoadPacer {
     /// Records that a fault was injected, and the time of the next one.
     pub(crate) fn on_fault(&mut self, next_fault: Instant) {
-        (self.next_fault, self.operations) = (Some(next_fault), 0);
+        self.next_fault = Some(next_fault);
+        self.operations = 0;
     }
 
     pub(crate) fn on_operations(&mut self, count: usize, leader_changes: u64) {

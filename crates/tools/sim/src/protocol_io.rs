@@ -97,7 +97,8 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
     }
 
     fn storage(&mut self, op: StorageOp) -> Result<(), Exited> {
-        let (world, member) = (&mut *self.world, self.member);
+        let world = &mut *self.world;
+        let member = self.member;
         match op {
             StorageOp::Write(writes) => writes.into_iter().for_each(|write| world.submit_log_job(member, LogJob::Persist(write))),
             StorageOp::Fetch(request) => fetch(world, member, &request),
@@ -116,7 +117,8 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
     }
 
     fn network(&mut self, op: NetworkOp<Message<P>>) -> Result<(), Exited> {
-        let (world, member) = (&mut *self.world, self.member);
+        let world = &mut *self.world;
+        let member = self.member;
         match op {
             NetworkOp::Send { to, message } => P::send(world, member, member_index(to), message),
             NetworkOp::SendSnapshot { to, message } => P::send_snapshot(world, member, member_index(to), message),
@@ -129,7 +131,8 @@ impl<P: SystemUnderTest> ProtocolIo for SimProtocolIo<'_, P> {
     }
 
     fn diagnose(&mut self, diagnostic: Diagnostic<Decision<P>>) {
-        let (world, member) = (&mut *self.world, self.member);
+        let world = &mut *self.world;
+        let member = self.member;
         let now = world.time.now();
         match diagnostic {
             Diagnostic::Role { epoch, role } => {

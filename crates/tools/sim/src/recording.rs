@@ -116,7 +116,8 @@ fn visible_states<P: SystemUnderTest>(members: &Members<P>, checker: &SharedChec
 
 fn recorded_step<P: SystemUnderTest>(world: &World<P>, trace: Vec<TraceLine>, delivered: Option<SentMessage>) -> RecordedStep {
     let lines = trace.iter().map(TraceLine::to_string).collect();
-    let (mut events, mut fault) = (Vec::new(), None);
+    let mut events = Vec::new();
+    let mut fault = None;
     for (line, traced) in trace.into_iter().enumerate() {
         match traced {
             TraceLine::Decision { member, event, text } => events.push(RecordedEvent { member, event: *event, text, line }),
@@ -150,7 +151,8 @@ fn member_state<P: SystemUnderTest>(
     member: usize,
 ) -> MemberState {
     let checker = checker.borrow();
-    let (node, record) = (&members[member], &checker.members[member]);
+    let node = &members[member];
+    let record = &checker.members[member];
     let index = |ordinal: u64| {
         ordinal.checked_sub(1).and_then(|offset| record.log.get(offset as usize)).map_or(0, |logged| logged.position.index)
     };

@@ -168,7 +168,8 @@ fn await_writes_with_tolerance<P: SystemUnderTest>(
     tolerance: Duration,
     cause: &str,
 ) -> Option<()> {
-    let (started, bound) = (world.time.now(), bound + world.plan.round() * ROUNDS_MAX);
+    let started = world.time.now();
+    let bound = bound + world.plan.round() * ROUNDS_MAX;
     let mut waiting: Vec<(usize, Vec<u64>)> = (0..world.members.len()).map(|member| (member, Vec::new())).collect();
     for attempt in 0.. {
         let is_overdue = attempt >= ATTEMPTS && bound / ATTEMPTS * (attempt - ATTEMPTS) >= tolerance;

@@ -373,7 +373,8 @@ mod tests {
             map.apply(Position::new(1, op), put(op, op as u16, op * 10), &mut Vec::new());
         }
         let mut cursor = map.begin_snapshot();
-        let (applied, digest) = (map.applied(), map.digest());
+        let applied = map.applied();
+        let digest = map.digest();
         let mut chunks = vec![map.snapshot_chunk(&mut cursor, 40).unwrap()];
         map.apply(Position::new(1, 21), put(21, 20, 7), &mut Vec::new());
         while let Some(chunk) = map.snapshot_chunk(&mut cursor, 40) {

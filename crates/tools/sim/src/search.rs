@@ -144,8 +144,10 @@ pub fn search(
     thread::scope(|scope| {
         let (sender, outcomes) = mpsc::channel();
         for _ in 0..threads.max(1) {
-            let (sender, next) = (sender.clone(), &next);
-            let (first, end) = (*seeds.start(), *seeds.end());
+            let sender = sender.clone();
+            let next = &next;
+            let first = *seeds.start();
+            let end = *seeds.end();
             scope.spawn(move || {
                 loop {
                     let seed = next.fetch_add(1, Ordering::Relaxed);

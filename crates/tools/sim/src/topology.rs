@@ -46,7 +46,8 @@ pub(crate) fn one_way(members: usize, rng: &mut Rng) -> BlockedPaths {
 
 /// Blocks links between voters so that some can still form a quorum. `voters` starts with the leader.
 pub(crate) fn partial(voters: &[usize], rng: &mut Rng) -> BlockedPaths {
-    let (shape, majority) = (rng.below(3), 1..=voters.len() / 2 + 1);
+    let shape = rng.below(3);
+    let majority = 1..=voters.len() / 2 + 1;
     let is_blocked = |&(a, b): &(usize, usize)| {
         let in_majority = majority.contains(&a) && majority.contains(&b);
         match shape {

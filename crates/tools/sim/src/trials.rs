@@ -165,7 +165,8 @@ fn pause_all<P: SystemUnderTest>(world: &mut World<P>, core: &[usize]) -> bool {
 fn pause_core<P: SystemUnderTest>(world: &mut World<P>, core: &[usize], paused: &[usize]) -> bool {
     let timeout = world.plan.liveness_timeout();
     let Some(leader) = world.members.agreed_leader(&world.checker, core) else { return true };
-    let (changes, legitimate) = (world.checker.borrow().leader_changes, P::legitimate_leader_changes(&world.checker.borrow()));
+    let changes = world.checker.borrow().leader_changes;
+    let legitimate = P::legitimate_leader_changes(&world.checker.borrow());
     world
         .trace
         .record(world.time.now(), 24, || TraceLine::Fault(format!("{} members are paused, including the leader", paused.len())));

@@ -279,7 +279,8 @@ impl Workload {
                 let (source, seen_at) = self.seen_from[client];
                 let is_ordered = source == member || seen_at < operation.called;
                 if !operation.is_probe && ordinal > seen {
-                    (self.last_seen[client], self.seen_from[client]) = (ordinal, (member, now));
+                    self.last_seen[client] = ordinal;
+                    self.seen_from[client] = (member, now);
                 }
                 if P::SESSIONS && !operation.is_probe && is_ordered && ordinal < seen {
                     let message =

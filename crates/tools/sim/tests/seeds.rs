@@ -251,7 +251,8 @@ fn runs_are_deterministic() {
     for protocol in [SimTarget::Raft, SimTarget::Zab, SimTarget::Etcd, SimTarget::ZooKeeper] {
         let options = SimOptions { protocol, seconds: 4, ..SimOptions::new(2) };
         let traced = SimOptions { trace: true, ..options.clone() };
-        let (first, second) = (run(&traced), run(&traced));
+        let first = run(&traced);
+        let second = run(&traced);
         assert_eq!(first.hash, second.hash);
         assert!(first.trace == second.trace, "same events but different trace text");
         let untraced = run(&options);

@@ -90,7 +90,8 @@ impl Reachability {
             return Ok(());
         }
         let came = ensemble.count_voters(|id, is_me| is_me || leading.learners.contains_key(&id));
-        let (of, waited) = (ensemble.voter_count(), now.since(leading.since));
+        let of = ensemble.voter_count();
+        let waited = now.since(leading.since);
         Err(StepDownReason::QuorumTimeout { step: EpochPhase::Epoch, came, of, waited })
     }
 
@@ -110,7 +111,8 @@ impl Reachability {
         self.was_unreached = true;
         if withdraws {
             self.has_withdrawn = true;
-            (self.withdrawn_polls, self.connects_end_at) = (WITHDRAWN_POLLS, now + ensemble.config.init_timeout());
+            self.withdrawn_polls = WITHDRAWN_POLLS;
+            self.connects_end_at = now + ensemble.config.init_timeout();
         }
     }
 

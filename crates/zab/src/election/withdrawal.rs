@@ -79,7 +79,8 @@ impl Election<'_> {
     pub(crate) fn resume_campaign(&mut self) {
         let must_withdraw = self.looking.election.as_ref().is_some_and(|election| self.must_withdraw(election.initial));
         let Some(election) = &mut self.looking.election else { return };
-        let (initial, proposal) = (election.initial, election.proposal);
+        let initial = election.initial;
+        let proposal = election.proposal;
         if !must_withdraw && core::mem::take(&mut election.is_withdrawn) && self.ensemble.is_better(initial, proposal) {
             self.change_vote(initial);
             self.count_votes();

@@ -93,7 +93,8 @@ impl Memberships {
     /// Restores the state of a server whose log ends at `last`.
     pub(crate) fn new(reconfiguration: &ReconfigSetup, epochs: HardState, last: Position, tail: &[Entry]) -> Memberships {
         let ReconfigSetup { read, present, pending } = reconfiguration.clone();
-        let (received, announced) = (ReconfigInfo::default(), Position::ZERO);
+        let received = ReconfigInfo::default();
+        let announced = Position::ZERO;
         let mut memberships = Memberships {
             read,
             present,
@@ -284,7 +285,8 @@ impl Ensemble {
             return;
         };
 
-        let (announced, epoch) = (memberships.announced, epoch.min(memberships.announced_in));
+        let announced = memberships.announced;
+        let epoch = epoch.min(memberships.announced_in);
         let newest_kept = match announced.index {
             // A leader assigns an initial version only if its history has no reconfig.
             0 if announced.epoch == memberships.announced_in => Position::ZERO,
@@ -352,7 +354,8 @@ impl Ensemble {
     /// they never reached a quorum.
     pub(crate) fn activate_announced(&mut self, log: &Log, out: &mut Outputs, epoch: u64) {
         let Some(memberships) = &mut self.memberships else { return };
-        let (epoch_start, committed) = (Position::new(epoch, 0), log.committed());
+        let epoch_start = Position::new(epoch, 0);
+        let committed = log.committed();
         let announced = memberships.announced;
         let should_activate =
             |pending: &&PendingReconfig| pending.membership.version == announced && announced <= epoch_start.max(committed);
@@ -370,7 +373,8 @@ impl Ensemble {
 
     fn adopt(&mut self, log: &Log, out: &mut Outputs, membership: Membership) {
         let Some(memberships) = &mut self.memberships else { return };
-        let (version, voters) = (membership.version, membership.configuration.voters.len());
+        let version = membership.version;
+        let voters = membership.configuration.voters.len();
         memberships.pending.retain(|pending| pending.membership.version > version);
         memberships.present = membership;
         memberships.peer_candidates.clear();

@@ -50,7 +50,8 @@ fn random_step(sim: &mut Simulation) {
             }
         }
         13..=15 => {
-            let (a, b) = (random_member(sim), random_member(sim));
+            let a = random_member(sim);
+            let b = random_member(sim);
             if a != b {
                 sim.partitions.insert((a.min(b), a.max(b)));
                 sim.elections.remove(&(a, b));

@@ -128,7 +128,8 @@ impl TestServer {
     pub fn win_election(&mut self) {
         let zab = &self.zab;
         let zxid = zab.last().zxid() as i64;
-        let (vote, round) = (Vote { epoch: zab.current_epoch() as i64, zxid, leader: zab.id().0 as i64 }, zab.round());
+        let vote = Vote { epoch: zab.current_epoch() as i64, zxid, leader: zab.id().0 as i64 };
+        let round = zab.round();
         for voter in self.configuration.voters.clone() {
             if voter != self.zab.id() {
                 self.notify(voter.0, State::Looking, vote, round);

@@ -161,8 +161,8 @@ impl Copier {
                 .map(|name| RequestWithHeader::read(0, QueryOp::Exists { path: format!("/{name}") }, false))
                 .collect::<Vec<_>>()
         };
-        let (on_source, on_target) =
-            (self.source.send_batch(&mut exists_requests()).await?, self.target.send_batch(&mut exists_requests()).await?);
+        let on_source = self.source.send_batch(&mut exists_requests()).await?;
+        let on_target = self.target.send_batch(&mut exists_requests()).await?;
         Ok(on_source.iter().zip(&on_target).any(|replies| match replies {
             (Ok(ReplyBody::Response(OpResponse::Stat(on_source))), Ok(ReplyBody::Response(OpResponse::Stat(on_target)))) => {
                 (on_source.czxid, on_source.ctime) == (on_target.czxid, on_target.ctime)

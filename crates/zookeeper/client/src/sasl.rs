@@ -83,7 +83,8 @@ async fn authenticate_with_digest(connection: &mut Connection, user: &str, passw
 
 impl KerberosClient {
     async fn authenticate(self: &Arc<Self>, connection: &mut Connection, server: &str) -> Result<(), ConnectError> {
-        let (client, host) = (self.clone(), host(server).to_owned());
+        let client = self.clone();
+        let host = host(server).to_owned();
         let (sender, receiver) = oneshot::channel();
         // DNS and the KDC can block. Unlike a blocking task, a thread does not delay the exit after a timeout.
         std::thread::spawn(move || {

@@ -62,7 +62,8 @@ pub fn run(program: &str, arguments: &[String]) -> ExitCode {
 /// Parses the global options. Returns the configured client and the remaining arguments.
 fn parse_options<'a>(program: &str, arguments: &'a [String]) -> Result<(Client, &'a [String]), Failure> {
     let mut connect_string = ConnectString::parse("localhost")?;
-    let (mut config_dir, mut file) = (None, None);
+    let mut config_dir = None;
+    let mut file = None;
     let mut rest = arguments;
     while let [option, others @ ..] = rest
         && let Some(name) = option.strip_prefix('-')

@@ -69,7 +69,8 @@ pub(crate) async fn run(args: &ConnectionArgs, action: &SnapshotAction) -> Resul
 }
 
 async fn save(args: &ConnectionArgs, file: &Path) -> Result<Tree> {
-    let (scratch, _progress) = (ScratchDir::beside(file)?, Progress::start("saving a snapshot"));
+    let scratch = ScratchDir::beside(file)?;
+    let _progress = Progress::start("saving a snapshot");
     let pieces = transfer::download(args).await?;
     let tree = Tree::restore_with(Settings::default(), &mut pieces.into_iter());
     let mut tree = tree.map_err(|error| anyhow!("the server sent an invalid snapshot: {error}"))?;
@@ -85,7 +86,8 @@ async fn save(args: &ConnectionArgs, file: &Path) -> Result<Tree> {
 
 /// Creates a server's `dataDir` from a snapshot file.
 pub fn create_data_dir(file: &Path, dir: &Path) -> Result<Position> {
-    let (mut tree, version_dir) = (load(file)?, dir.join("version-2"));
+    let mut tree = load(file)?;
+    let version_dir = dir.join("version-2");
     let is_used = |name: &str| name != "myid" && name != "lost+found";
     let mut names =
         fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());
@@ -123,7 +125,8 @@ fn load(file: &Path) -> Result<Tree> {
 }
 
 fn describe(file: &Path, tree: &Tree, prefix: &str) -> (String, serde_json::Value) {
-    let (zxid, bytes) = (format!("{:#x}", tree.applied().zxid()), fs::metadata(file).map_or(0, |metadata| metadata.len()));
+    let zxid = format!("{:#x}", tree.applied().zxid());
+    let bytes = fs::metadata(file).map_or(0, |metadata| metadata.len());
     let without_acl: Vec<&str> = tree.nodes_without_acl().collect();
     for path in &without_acl {
         eprintln!("warning: node {} has no ACL, and denies all access", storage::escape_controls(path, &[]));
@@ -131,7 +134,9 @@ fn describe(file: &Path, tree: &Tree, prefix: &str) -> (String, serde_json::Valu
 
     // Without `extendedTypesEnabled`, TTL nodes look like ephemeral nodes without a session.
     let ephemerals: usize = tree.sessions().keys().filter_map(|id| tree.ephemerals().get(id)).map(|paths| paths.len()).sum();
-    let (nodes, sessions, digest) = (tree.paths("/").len(), tree.sessions().len(), tree.digest());
+    let nodes = tree.paths("/").len();
+    let sessions = tree.sessions().len();
+    let digest = tree.digest();
     let text = format!(
         "{prefix}{}: zxid {zxid}, {nodes} nodes ({ephemerals} ephemeral), {sessions} sessions, digest {digest}, {}",
         file.display(),

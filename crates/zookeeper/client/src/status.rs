@@ -189,7 +189,8 @@ mod tests {
                       Mode: follower\nNode count: 6\n";
         let srvr = parse(response).expect("valid srvr output");
         assert_eq!((srvr.mode.as_str(), srvr.version.as_str(), srvr.zxid.as_str()), ("follower", "3.9.3", "0x100000004"));
-        let (server, down) = ("a:1".to_owned(), "b:1".to_owned());
+        let server = "a:1".to_owned();
+        let down = "b:1".to_owned();
         let responses = [(&server, &Ok(srvr)), (&down, &Err(anyhow!("connection refused")))];
         let table = format_table(&responses, |_| "down");
         assert!(table.contains("a:1     follower  0x100000004  6      2            0            0/0.5/12"), "{table}");

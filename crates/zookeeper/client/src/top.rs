@@ -14,7 +14,8 @@ use znodes::ErrorCode;
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<()> {
-    let (mut report, given) = (ClusterReport::new(top_args, KeySyntax::Paths)?, crate::servers(args));
+    let mut report = ClusterReport::new(top_args, KeySyntax::Paths)?;
+    let given = crate::servers(args);
     let mut addresses = given.clone();
     if let Some(survey) = Survey::run(&probe_all(&given, args).await, args).await {
         for member in survey.cluster.members.iter().filter(|member| !survey.addresses.contains_key(&member.id)) {
@@ -37,7 +38,8 @@ pub(crate) async fn run(args: &ConnectionArgs, top_args: &TopArgs) -> Result<()>
 
 /// Adds the names that the caller may see. On any failure, the facts stay anonymous.
 pub(crate) async fn name_dominants(survey: &mut Survey, args: &ConnectionArgs) {
-    let (limit, mut needs_prefix) = (args.timeout.unwrap_or(STEP_TIMEOUT), true);
+    let limit = args.timeout.unwrap_or(STEP_TIMEOUT);
+    let mut needs_prefix = true;
     for member in &mut survey.cluster.members {
         if let Some(facts) =
             member.facts.as_mut().filter(|facts| facts.leader.is_some() && usage::needs_names(facts, needs_prefix))

@@ -119,7 +119,8 @@ fn collect(
     }
     let mut flags = Vec::new();
     if let Some(word) = script.words(NO_AUTOCREATE).into_iter().next() {
-        let (name, value) = ("zookeeper.datadir.autocreate".to_owned(), "false".to_owned());
+        let name = "zookeeper.datadir.autocreate".to_owned();
+        let value = "false".to_owned();
         flags.push(SystemPropertyFlag { name, value, location: word.location, conditional: word.conditional });
     }
     let java_home = script.words("JAVA_HOME").pop().map(|word| word.text).filter(|path| !path.contains(UNKNOWN));
@@ -272,8 +273,8 @@ mod tests {
 
     #[test]
     fn zoocfgdir_overrides_config_dir() {
-        let (config_dir, override_dir) =
-            (tempfile::tempdir().expect("create temp dir"), tempfile::tempdir().expect("create temp dir"));
+        let config_dir = tempfile::tempdir().expect("create temp dir");
+        let override_dir = tempfile::tempdir().expect("create temp dir");
         fs::write(config_dir.path().join("java.env"), "JVMFLAGS=-Da=1").expect("write java.env");
         fs::write(override_dir.path().join("zookeeper-env.sh"), "JVMFLAGS=-Da=2").expect("write zookeeper-env.sh");
         let path = override_dir.path().display().to_string();

@@ -53,7 +53,8 @@ fn parse(bytes: &[u8]) -> Result<Vec<Property>, BadEscape> {
     for (line, text) in logical_lines(&text) {
         let (key, value) = split(&text);
         let unescape = |text: &str| unescape(text).ok_or(BadEscape { line });
-        let (key, value) = (unescape(key)?, unescape(value)?);
+        let key = unescape(key)?;
+        let value = unescape(value)?;
         properties.push(Property { key: key.trim().to_owned(), value: value.trim().to_owned(), line });
     }
     Ok(properties)

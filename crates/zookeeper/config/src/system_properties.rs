@@ -36,7 +36,8 @@ impl SystemProperties {
 
     /// Adds the properties that the JVM defines itself. It takes the user from the user database, not from the environment.
     pub fn define_jvm_defaults(&mut self, java_home: Option<String>) {
-        let (users, uid) = (std::fs::read_to_string("/etc/passwd").unwrap_or_default(), rustix::process::getuid().as_raw());
+        let users = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+        let uid = rustix::process::getuid().as_raw();
         let user = users.lines().find(|line| line.split(':').nth(2).is_some_and(|id| id.parse() == Ok(uid)));
         let field = |index, fallback| {
             user.and_then(|line| line.split(':').nth(index)).map(str::to_owned).or_else(|| std::env::var(fallback).ok())

@@ -91,7 +91,8 @@ fn store_kind_from_extension(path: &Path) -> Option<StoreKind> {
 
 /// TLS versions and cipher suites. Java's legacy ones are not supported.
 pub fn protocol(values: &impl KeyLookup, prefix: &str, warnings: &mut Vec<String>) -> Result<ProtocolSettings, ConfigError> {
-    let (protocol_key, enabled_key) = (&format!("{prefix}protocol"), &format!("{prefix}enabledProtocols"));
+    let protocol_key = &format!("{prefix}protocol");
+    let enabled_key = &format!("{prefix}enabledProtocols");
     let key = if values.text(enabled_key).is_empty() { protocol_key } else { enabled_key };
     let list = |key: &str| values.text(key).split(',').map(|name| name.trim().to_owned()).filter(|name| !name.is_empty());
     let versions: Vec<String> = list(key).collect();
@@ -106,7 +107,8 @@ pub fn protocol(values: &impl KeyLookup, prefix: &str, warnings: &mut Vec<String
     }
     // As in Java, `protocol` does not restrict the versions of incoming connections.
     let is_enabled = |version: &str| versions.is_empty() || key == protocol_key || versions.iter().any(|name| name == version);
-    let (tls12, tls13) = (is_enabled("TLSv1.2"), is_enabled("TLSv1.3"));
+    let tls12 = is_enabled("TLSv1.2");
+    let tls13 = is_enabled("TLSv1.3");
     if !tls12 && !tls13 {
         return Err(values.invalid(key, "must list TLSv1.2, TLSv1.3 or both"));
     }

@@ -79,7 +79,8 @@ impl Acceptor {
                 "no ticket presented: the client must authenticate with Kerberos (GSSAPI), not DIGEST-MD5",
             ));
         }
-        let (library, principal) = (Library::get()?, self.0.principal());
+        let library = Library::get()?;
+        let principal = self.0.principal();
         let gss_error = || KerberosError::gss(format!("invalid ticket for {principal}"));
         let accept = |credential: Credential| {
             let mut context = library.context();

@@ -155,7 +155,8 @@ impl Initiator {
             _ => service.to_owned(),
         };
         let gss_error = || KerberosError::gss(format!("failed to obtain a ticket for {service}"));
-        let (target, mut context) = (library.name(&service).map_err(gss_error())?, library.context());
+        let target = library.name(&service).map_err(gss_error())?;
+        let mut context = library.context();
         let (token, is_established) = context.initiate(&credential, &target, &[]).map_err(gss_error())?;
         Ok((ClientHandshake { context, credential, target, is_established }, token))
     }

@@ -59,7 +59,8 @@ impl Library {
 
     /// Imports a principal name. Uses the default realm if the name has none.
     pub(crate) fn name(self, text: &str) -> Result<Name, GssError> {
-        let (mut imported, mut canonical) = (Name(self, null_mut()), Name(self, null_mut()));
+        let mut imported = Name(self, null_mut());
+        let mut canonical = Name(self, null_mut());
         // SAFETY: see the module documentation, which also covers all calls below.
         self.call(|minor| unsafe {
             (self.0.gss_import_name)(minor, &input_buffer(text.as_bytes()), &oid(PRINCIPAL), &mut imported.1)
@@ -85,7 +86,8 @@ impl Library {
         let mechanism = oid(KERBEROS);
         let mechanisms = OidSet { count: 1, elements: &mechanism };
         let name = name.map_or(null_mut(), |name| name.1);
-        let (mut credential, mut seconds) = (Credential(self, null_mut()), 0);
+        let mut credential = Credential(self, null_mut());
+        let mut seconds = 0;
         let acquire = self.0.gss_acquire_cred_from;
         self.call(|minor| unsafe {
             acquire(minor, name, u32::MAX, &mechanisms, usage as c_int, store, &mut credential.1, null_mut(), &mut seconds)
@@ -95,7 +97,9 @@ impl Library {
 
     /// The encryption types that the library and krb5.conf permit. `None` if krb5.conf cannot be loaded.
     pub(crate) fn permitted_key_types(self) -> Option<Vec<i32>> {
-        let (krb5, mut context, mut types) = (&self.0.krb5, null_mut(), null_mut());
+        let krb5 = &self.0.krb5;
+        let mut context = null_mut();
+        let mut types = null_mut();
         // SAFETY: on success, `types` is a list that ends with 0, and that the caller frees. A null context may be freed.
         unsafe {
             let is_found = (krb5.init_context)(&mut context) == 0 && (krb5.get_permitted_enctypes)(context, &mut types) == 0;
@@ -110,7 +114,8 @@ impl Library {
     pub(crate) fn destroy_cache(self, name: &str) {
         let Ok(name) = CString::new(name) else { return };
         let krb5 = &self.0.krb5;
-        let (mut context, mut cache) = (null_mut(), null_mut());
+        let mut context = null_mut();
+        let mut cache = null_mut();
         // SAFETY: `cache` is used only if it was resolved, and destroying it releases the handle. A null context may be freed.
         unsafe {
             if (krb5.init_context)(&mut context) == 0 && (krb5.cc_resolve)(context, name.as_ptr(), &mut cache) == 0 {
@@ -157,7 +162,8 @@ impl Library {
 impl Name {
     /// `service/host@REALM`.
     pub(crate) fn text(&self) -> Result<String, GssError> {
-        let (library, mut text) = (self.0, self.0.output());
+        let library = self.0;
+        let mut text = self.0.output();
         library.call(|minor| unsafe { (library.0.gss_display_name)(minor, self.1, &mut text.1, null_mut()) })?;
         String::from_utf8(text.bytes()).map_err(|_| GssError::NameNotUtf8)
     }
@@ -167,8 +173,11 @@ impl Context {
     /// Runs an initiator step. Returns the token to send and whether the context is established. The first step may block on the
     /// KDC.
     pub(crate) fn initiate(&mut self, credential: &Credential, target: &Name, token: &[u8]) -> Result<(Vec<u8>, bool), GssError> {
-        let (library, mut output, none) = (self.0, self.0.output(), null_mut());
-        let (initiate, mechanism) = (library.0.gss_init_sec_context, oid(KERBEROS));
+        let library = self.0;
+        let mut output = self.0.output();
+        let none = null_mut();
+        let initiate = library.0.gss_init_sec_context;
+        let mechanism = oid(KERBEROS);
         let is_established = library.call(|minor| unsafe {
             initiate(
                 minor,
@@ -191,8 +200,11 @@ impl Context {
 
     /// Runs an acceptor step. Returns the token to send and, once the context is established, the client's name.
     pub(crate) fn accept(&mut self, credential: &Credential, token: &[u8]) -> Result<(Vec<u8>, Option<Name>), GssError> {
-        let (library, mut output, none) = (self.0, self.0.output(), null_mut());
-        let (accept, mut client) = (library.0.gss_accept_sec_context, Name(library, null_mut()));
+        let library = self.0;
+        let mut output = self.0.output();
+        let none = null_mut();
+        let accept = library.0.gss_accept_sec_context;
+        let mut client = Name(library, null_mut());
         let is_established = library.call(|minor| unsafe {
             accept(
                 minor,
@@ -213,7 +225,8 @@ impl Context {
 
     /// Signs a message.
     pub(crate) fn wrap(&mut self, message: &[u8]) -> Result<Vec<u8>, GssError> {
-        let (library, mut output) = (self.0, self.0.output());
+        let library = self.0;
+        let mut output = self.0.output();
         library.call(|minor| unsafe {
             (library.0.gss_wrap)(minor, self.1, 0, 0, &input_buffer(message), null_mut(), &mut output.1)
         })?;
@@ -222,7 +235,9 @@ impl Context {
 
     /// Verifies a token signed by the peer and returns its message.
     pub(crate) fn unwrap(&mut self, token: &[u8]) -> Result<Vec<u8>, GssError> {
-        let (library, mut output, none) = (self.0, self.0.output(), null_mut());
+        let library = self.0;
+        let mut output = self.0.output();
+        let none = null_mut();
         library
             .call(|minor| unsafe { (library.0.gss_unwrap)(minor, self.1, &input_buffer(token), &mut output.1, none, none) })?;
         Ok(output.bytes())

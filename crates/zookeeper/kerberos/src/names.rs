@@ -66,7 +66,8 @@ impl<'a> Principal<'a> {
 impl NameRules {
     /// Parses a list of rules.
     pub fn parse(text: &str, default_realm: String) -> Result<NameRules, RuleError> {
-        let (mut rest, mut rules) = (text.trim(), Vec::new());
+        let mut rest = text.trim();
+        let mut rules = Vec::new();
         while !rest.is_empty() {
             let (rule, tail) = NameRule::parse(rest)?;
             rules.push(rule);
@@ -96,9 +97,11 @@ impl NameRule {
         if expand_template(template, |number| (number <= parts).then_some("")).is_none() {
             return Err(RuleError::Template { head: head.to_owned(), parts });
         }
-        let (mut filter, mut substitution) = (None, None);
+        let mut filter = None;
+        let mut substitution = None;
         if let Some((inner, tail)) = rest.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
-            (filter, rest) = (Some(pattern::compile_anchored(inner)?), tail);
+            filter = Some(pattern::compile_anchored(inner)?);
+            rest = tail;
         }
         if let Some((from, tail)) = rest.strip_prefix("s/").and_then(|rest| rest.split_once('/')) {
             let (to, tail) = tail.split_once('/').ok_or_else(invalid_rule)?;
@@ -122,7 +125,9 @@ impl NameRule {
             return None;
         }
         let Some(Substitution { from, to, global }) = substitution.as_deref() else { return Some(name) };
-        let (mut output, mut copied, mut next) = (String::new(), 0, Some(0));
+        let mut output = String::new();
+        let mut copied = 0;
+        let mut next = Some(0);
         // Unlike the library's iterator, Java also finds an empty match right after another match.
         while let Some(position) = next {
             let Some(captures) = from.captures_from_pos(name.as_str(), position).ok()? else { break };
@@ -157,7 +162,8 @@ fn expand_template<'a>(template: &str, value: impl Fn(usize) -> Option<&'a str>)
 /// Expands a replacement string: `${name}` and `$N` are capture groups, and `\` escapes the next character. `N` takes further
 /// digits while such a group exists (Java: `Matcher.appendReplacement`).
 fn replacement<'a>(to: &str, groups: usize, group: impl Fn(&str) -> &'a str) -> String {
-    let (mut chars, mut output) = (to.chars().peekable(), String::new());
+    let mut chars = to.chars().peekable();
+    let mut output = String::new();
     while let Some(ch) = chars.next() {
         match (ch, chars.peek()) {
             ('\\', _) => output.extend(chars.next()),

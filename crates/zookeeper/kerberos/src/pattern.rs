@@ -26,7 +26,9 @@ fn build(pattern: &str, translated: &str) -> Result<Regex, RuleError> {
 }
 
 fn translate(pattern: &str) -> String {
-    let (mut rest, mut output, mut class_depth) = (pattern.chars().peekable(), String::new(), 0_u32);
+    let mut rest = pattern.chars().peekable();
+    let mut output = String::new();
+    let mut class_depth = 0_u32;
     while let Some(character) = rest.next() {
         match character {
             '\\' => translate_escape(&mut rest, &mut output),

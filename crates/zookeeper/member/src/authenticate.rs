@@ -57,7 +57,8 @@ impl Authenticator<'_> {
     }
 
     pub(crate) fn record_failure(&mut self, scheme: &str, reason: &str) {
-        let (scheme, reason) = (scheme.to_owned(), reason.to_owned());
+        let scheme = scheme.to_owned();
+        let reason = reason.to_owned();
         self.events.log(self.connection, ConnectionEventKind::AuthenticationFailed { scheme, reason });
         self.counters.srvr.auth_failed += 1;
     }

@@ -51,7 +51,8 @@ impl WriteDecoder {
 
     /// Decodes the writes that are fully contained in `bytes`, for [`crate::ConnectionRelay::receive`].
     pub fn decode(&mut self, bytes: &[u8]) -> DecodedWrites {
-        let (mut decoded, mut rest) = (DecodedWrites::default(), bytes);
+        let mut decoded = DecodedWrites::default();
+        let mut rest = bytes;
         loop {
             let skipped = self.remaining_bytes.min(rest.len());
             self.remaining_bytes -= skipped;

@@ -40,7 +40,8 @@ pub(crate) fn missing_bytes(bytes: &[u8]) -> usize {
 
 /// Appends received bytes. The buffer of an incomplete frame doubles as needed, but not beyond the end of the frame.
 pub(crate) fn append_input(input: &mut BytesMut, bytes: &[u8]) {
-    let (needed, missing) = (input.len() + bytes.len(), missing_bytes(input));
+    let needed = input.len() + bytes.len();
+    let missing = missing_bytes(input);
     if needed > input.capacity() && missing > 0 {
         let capacity = needed.max(input.len() + missing.min(input.len()));
         let old = core::mem::replace(input, BytesMut::with_capacity(capacity));

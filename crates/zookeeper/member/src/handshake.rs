@@ -143,8 +143,10 @@ impl Connections {
     /// Completes the handshake by sending the connect response.
     pub(crate) fn open_session(&mut self, id: ConnectionId) {
         let Some(connection) = self.table.get_mut(id) else { return };
-        (connection.stage, connection.has_session) = (ConnectionStage::Open, true);
-        let (timeout, session) = (connection.timeout, connection.session);
+        connection.stage = ConnectionStage::Open;
+        connection.has_session = true;
+        let timeout = connection.timeout;
+        let session = connection.session;
         let read_only = connection.sent_read_only_flag.then_some(connection.is_read_only);
         ConnectResponse { timeout, session, password: session::password(session), read_only }.encode(&mut connection.output);
         self.log_event(id, ConnectionEventKind::SessionEstablished { timeout });

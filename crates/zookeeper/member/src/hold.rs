@@ -172,8 +172,10 @@ impl ElectionHold {
     }
 
     pub(crate) fn on_stopped_serving(&mut self) {
-        (self.is_leaderless, self.drain) = (true, TransferDrain::None);
-        (self.release_sync, self.has_rejoined) = (None, false);
+        self.is_leaderless = true;
+        self.drain = TransferDrain::None;
+        self.release_sync = None;
+        self.has_rejoined = false;
     }
 
     /// Begins a hold, and returns whether it did. A second election does not extend the hold.
@@ -192,7 +194,8 @@ impl ElectionHold {
     /// Returns whether the hold must be abandoned, because this server's role has changed within an epoch.
     pub(crate) fn on_started_serving(&mut self, view: &ServerView<'_>) -> bool {
         let previous = self.served_in.replace((view.epoch, view.role)).filter(|&(epoch, _)| epoch == view.epoch);
-        (self.is_leaderless, self.has_rejoined) = (false, previous.is_some());
+        self.is_leaderless = false;
+        self.has_rejoined = previous.is_some();
         self.timer = self.timer.map(|timer| HoldTimer { join_by: Instant::NEVER, ..timer });
         self.is_holding() && previous.is_some_and(|(_, role)| role != view.role)
     }

@@ -258,7 +258,8 @@ impl Connections {
     fn settle_timed_out_write(&mut self, token: RequestToken, outcome: &Outcome) -> bool {
         let Outcome::Rejected(rejection @ Rejection::TimedOut) = *outcome else { return false };
         let Some(request) = self.submissions.get_mut(token).filter(|request| request.is_write()) else { return false };
-        let (id, mut trace) = (request.connection, request.trace.take());
+        let id = request.connection;
+        let mut trace = request.trace.take();
         if let Some(trace) = &mut trace {
             trace.set_outcome(outcome);
         }

@@ -149,7 +149,9 @@ impl Confirmations {
 
     /// Schedules the next check. Returns whether to begin a confirmation, which `is_urgent` asks for ahead of its time.
     pub(crate) fn check(&mut self, view: &ServerView<'_>, leases: impl Iterator<Item = SessionLease>, is_urgent: bool) -> bool {
-        let (mut renew_at, mut check_at, mut timeout_max) = (Instant::NEVER, Instant::NEVER, Duration::ZERO);
+        let mut renew_at = Instant::NEVER;
+        let mut check_at = Instant::NEVER;
+        let mut timeout_max = Duration::ZERO;
         for lease in leases {
             renew_at = renew_at.min(self.renew_at(lease));
             timeout_max = timeout_max.max(lease.timeout);
@@ -174,7 +176,9 @@ impl Confirmations {
 
     /// Ignores the confirmation in flight because the leader has changed, and schedules a check.
     pub(crate) fn cancel(&mut self, now: Instant) {
-        (self.pending, self.leader, self.check_at) = (None, LeaderKind::Unknown, now);
+        self.pending = None;
+        self.leader = LeaderKind::Unknown;
+        self.check_at = now;
     }
 
     /// Takes the confirmation in flight if it has this id, and returns when it began.
@@ -185,7 +189,9 @@ impl Confirmations {
     /// Renews all leases from the time at which the confirmation `began`.
     pub(crate) fn renew(&mut self, began: Instant, has_quorum: bool, now: Instant) {
         let leader = if has_quorum { LeaderKind::Confirming } else { LeaderKind::Legacy };
-        (self.last, self.leader, self.check_at) = (Some(began), leader, now);
+        self.last = Some(began);
+        self.leader = leader;
+        self.check_at = now;
     }
 
     fn enforced_lease(&self, connection: &Connection, is_holding: bool) -> Option<SessionLease> {

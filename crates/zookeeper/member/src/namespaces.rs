@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn relayed_reads_count_like_those_of_the_server() {
-        let (mut relayed, mut direct) = (RelayedSizes::default(), NamespaceSizes::default());
+        let mut relayed = RelayedSizes::default();
+        let mut direct = NamespaceSizes::default();
         for index in 0..2000 {
             let path = format!("/n{}", index % (NAMESPACES_MAX + 10));
             relayed.record_read(&path, index);

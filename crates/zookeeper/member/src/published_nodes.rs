@@ -77,7 +77,8 @@ impl PublishedNodes {
             UpdateKind::WithdrawAll => self.clear(),
             UpdateKind::Publish { nodes, zxid, valid_until } => {
                 nodes.into_iter().for_each(|node| self.insert(node));
-                (self.zxid, self.valid_until) = (zxid, valid_until);
+                self.zxid = zxid;
+                self.valid_until = valid_until;
             }
         }
     }

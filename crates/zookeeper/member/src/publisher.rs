@@ -94,7 +94,8 @@ impl Publisher {
 
     /// Step 3: publishes nodes. A publication is valid for one tick, and is renewed well before it expires.
     pub(crate) fn publish(&mut self, sockets: &mut dyn Sockets, tick: Duration) {
-        let ((zxid, now), (published_zxid, published_at)) = (self.seen, self.published);
+        let (zxid, now) = self.seen;
+        let (published_zxid, published_at) = self.published;
         if self.is_serving && (zxid != published_zxid || !self.read.is_empty() || now.since(published_at) >= tick / 4) {
             self.published = self.seen;
             sockets.update(PublishedUpdate(UpdateKind::Publish { nodes: take(&mut self.read), zxid, valid_until: now + tick }));
@@ -111,7 +112,8 @@ fn copy_for_relay(view: &ServerView<'_>, read: &SimpleRead<'_>, ids: &[Id]) -> O
     }
     let mut children = None;
     if matches!(read.op, opcode::GET_CHILDREN | opcode::GET_CHILDREN2) {
-        let (mut list, length_bytes) = (String::new(), 4 * stat.num_children as usize);
+        let mut list = String::new();
+        let length_bytes = 4 * stat.num_children as usize;
         for name in names {
             list.push_str(name);
             list.push('/');

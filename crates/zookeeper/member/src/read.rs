@@ -58,7 +58,8 @@ pub(crate) struct Reader<'a> {
 impl Reader<'_> {
     /// Returns whether the request is complete. If not, it is back at the head of the connection's queue.
     pub(crate) fn serve(&mut self, request: RequestBody) -> bool {
-        let (ReplyTarget { id, xid, op, .. }, zxid) = (self.to, self.view.zxid);
+        let ReplyTarget { id, xid, op, .. } = self.to;
+        let zxid = self.view.zxid;
         let watch_code = |found| if found { 0 } else { ErrorCode::NoWatcher.number() };
         match request {
             RequestBody::Ping => self.reply_with_code(0),
@@ -98,7 +99,8 @@ impl Reader<'_> {
 
     /// Serves a read that may set a watch.
     pub(crate) fn read_node(&mut self, path: &str, watch: bool) {
-        let (view, ReplyTarget { id, op, .. }) = (self.view, self.to);
+        let view = self.view;
+        let ReplyTarget { id, op, .. } = self.to;
         if watch {
             view.work.add(WATCH_COST_BYTES);
         }
@@ -122,12 +124,14 @@ impl Reader<'_> {
 
     /// Serves getData, encoding directly from the tree.
     fn read_data(&mut self, path: &str, watch: bool) {
-        let (view, ReplyTarget { id, xid, .. }) = (self.view, self.to);
+        let view = self.view;
+        let ReplyTarget { id, xid, .. } = self.to;
         let Some(connection) = self.out.table.get(id) else { return };
         let (data, stat) = match view.tree.data(path, &connection.ids) {
             Ok(found) => found,
             Err(ErrorCode::NoNode) => {
-                let (client, ids) = (connection.address, &connection.ids[..]);
+                let client = connection.address;
+                let ids = &connection.ids[..];
                 let request = VirtualRequest { tree: view.tree, now: view.now, path, client, ids, is_read_only: view.read_only };
                 let data = self.virtual_nodes.ok_or(ErrorCode::NoNode).and_then(|nodes| nodes.read(&request));
                 let response = data.map(|data| OpResponse::Data { data: Some(data), stat: Stat::default() });
@@ -146,7 +150,8 @@ impl Reader<'_> {
 
     /// Serves getChildren, encoding directly from the tree because there may be hundreds of thousands of names.
     fn list_children(&mut self, path: &str, watch: bool) {
-        let (view, ReplyTarget { id, xid, op, .. }) = (self.view, self.to);
+        let view = self.view;
+        let ReplyTarget { id, xid, op, .. } = self.to;
         let Some(connection) = self.out.table.get_mut(id) else { return };
         let (names, stat) = match view.tree.children(path, &connection.ids) {
             Ok(found) => found,
@@ -210,7 +215,8 @@ impl Reader<'_> {
     }
 
     fn send_response(&mut self, response: &Response) {
-        let (view, ReplyTarget { xid, op, .. }) = (self.view, self.to);
+        let view = self.view;
+        let ReplyTarget { xid, op, .. } = self.to;
         let bytes = response.as_ref().map_or(0, response_size);
         self.reply_within_limit(bytes, |out| encode_reply(xid, view.zxid, op, response, out));
     }
@@ -234,7 +240,8 @@ impl Reader<'_> {
 
     /// Appends a reply without a body.
     pub(crate) fn reply_with_code(&mut self, code: i32) {
-        let (xid, zxid) = (self.to.xid, self.view.zxid);
+        let xid = self.to.xid;
+        let zxid = self.view.zxid;
         self.reply(|out| encode_header(xid, zxid, code, out));
     }
 

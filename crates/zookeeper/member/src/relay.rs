@@ -73,7 +73,8 @@ impl ConnectionRelay {
     /// Processes client input and the writes `decoded` from it. Returns the number of reads served. `published` must not change
     /// during the call.
     pub fn receive(&mut self, published: &PublishedNodes, now: Instant, mut bytes: &[u8], decoded: DecodedWrites) -> usize {
-        let (length, mut served) = (bytes.len(), 0);
+        let length = bytes.len();
+        let mut served = 0;
         while let Some(consumed) = self.try_serve(published, now, bytes) {
             bytes = &bytes[consumed..];
             served += 1;
@@ -108,7 +109,8 @@ impl ConnectionRelay {
         let length = usize::try_from(i32::from_be_bytes(*length)).ok().filter(|&length| length <= published.frame_bytes_max)?;
         let SimpleRead { xid, op, path, .. } = SimpleRead::parse(rest.get(..length)?).filter(|read| !read.watch)?;
         let found = published.readable(path, &permit.ids)?;
-        let (node, zxid) = (&found.node, published.zxid.max(permit.zxid));
+        let node = &found.node;
+        let zxid = published.zxid.max(permit.zxid);
         let content_bytes = match op {
             opcode::GET_DATA => data_bytes(&node.stat),
             opcode::EXISTS => 0,
@@ -133,7 +135,10 @@ impl ConnectionRelay {
         reads.request_bytes += 4 + length as u64;
         reads.reply_bytes += reply_bytes as u64;
         reads.reply_sizes.add(reply_bytes);
-        (reads.op, reads.xid, reads.zxid, reads.at) = (op, xid, zxid, now);
+        reads.op = op;
+        reads.xid = xid;
+        reads.zxid = zxid;
+        reads.at = now;
         Some(4 + length)
     }
 }

@@ -364,7 +364,8 @@ impl Connections {
         }
 
         let Some(read) = SimpleRead::parse(frame) else { return false };
-        let (to, reply_start) = (target(read.xid, read.op), self.table.output_len(id));
+        let to = target(read.xid, read.op);
+        let reply_start = self.table.output_len(id);
         self.with_reader(view, to, |reader| reader.read_node(read.path, read.watch));
         self.tracer.on_fast_read(&self.table, to, read.path, reply_start);
         if let Some(publisher) = &mut self.publisher {
@@ -431,12 +432,14 @@ impl Connections {
         call: RequestWithHeader,
         received_at: Instant,
     ) {
-        let (op, before) = (call.op, self.counters.mntr.response_bytes);
+        let op = call.op;
+        let before = self.counters.mntr.response_bytes;
         let RequestBody::Read { op: QueryOp::GetData { path } | QueryOp::GetChildren { path }, watch } = &call.request else {
             return self.serve_locally(view, id, call, received_at);
         };
 
-        let (trace, reply_start) = (self.tracer.begin_local(&self.table, id, &call, received_at), self.table.output_len(id));
+        let trace = self.tracer.begin_local(&self.table, id, &call, received_at);
+        let reply_start = self.table.output_len(id);
         self.with_reader(view, ReplyTarget { id, xid: call.xid, op, received_at }, |reader| reader.read_node(path, *watch));
         self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);
 
@@ -446,7 +449,8 @@ impl Connections {
 
     /// Serves a request that does not need the replica: a read, a ping or a watch operation.
     fn serve_locally(&mut self, view: &ServerView<'_>, id: ConnectionId, call: RequestWithHeader, received_at: Instant) {
-        let (trace, reply_start) = (self.tracer.begin_local(&self.table, id, &call, received_at), self.table.output_len(id));
+        let trace = self.tracer.begin_local(&self.table, id, &call, received_at);
+        let reply_start = self.table.output_len(id);
         let RequestWithHeader { xid, op, request } = call;
         if self.with_reader(view, ReplyTarget { id, xid, op, received_at }, |reader| reader.serve(request)) {
             self.tracer.on_local_reply(&self.table, trace, reply_start, view.now);

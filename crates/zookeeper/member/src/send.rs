@@ -71,7 +71,8 @@ impl Connections {
             self.close(id);
         }
 
-        let (now, is_holding) = (self.now, self.is_holding());
+        let now = self.now;
+        let is_holding = self.is_holding();
         let backpressure = self.backpressure();
         let Some(connection) = self.table.get_mut(id) else { return };
         let lease_end = self.confirmations.lease_end(connection, is_holding);

@@ -45,7 +45,8 @@ impl StoredMemberships {
     /// This is safe if each stored server is in every quorum: it has all committed writes, and the others cannot commit more.
     pub fn is_outgrown_by(&self, template: &Ensemble) -> bool {
         let [stored] = self.all.as_slice() else { return false };
-        let (voters, known) = (template.configuration().voters, stored.configuration());
+        let voters = template.configuration().voters;
+        let known = stored.configuration();
         template.version == 0
             && Position::from_zxid(stored.version).index == 0
             && adds_quorum(template, stored)
@@ -135,7 +136,8 @@ fn reconcile(configured: &Ensemble, mut stored: Ensemble, warnings: &mut Vec<Str
 }
 
 fn adds_quorum(configured: &Ensemble, stored: &Ensemble) -> bool {
-    let (voters, known) = (configured.configuration().voters, stored.configuration().voters);
+    let voters = configured.configuration().voters;
+    let known = stored.configuration().voters;
     2 * voters.iter().filter(|id| !known.contains(id)).count() > voters.len()
 }
 
@@ -213,7 +215,8 @@ mod tests {
 
     #[test]
     fn a_template_undoes_neither_a_committed_nor_a_pending_reconfig() {
-        let (active, pending) = ("server.1=a:1:2 server.2=c:1:2 version=100000003", "server.1=a:1:2 version=100000005");
+        let active = "server.1=a:1:2 server.2=c:1:2 version=100000003";
+        let pending = "server.1=a:1:2 version=100000005";
         assert_eq!(start(TEMPLATE, &format!("{active}\n\n{pending}")), Ok((parse(active), vec![parse(pending)], 1)));
     }
 
@@ -230,7 +233,8 @@ mod tests {
 
     #[test]
     fn a_later_reconfig_does_not_displace_an_earlier_one() {
-        let (first, second) = (parse("server.1=a:1:2 version=100000003"), parse("server.2=b:1:2 version=100000005"));
+        let first = parse("server.1=a:1:2 version=100000003");
+        let second = parse("server.2=b:1:2 version=100000005");
         let stored = StoredMemberships { all: vec![parse(TEMPLATE), first.clone(), second.clone()], has_pending_marks: true };
         let chosen = choose(&parse(TEMPLATE), vec![second.clone()], &stored, &mut Vec::new()).unwrap();
         assert_eq!(chosen.pending, [first, second]);
@@ -238,7 +242,8 @@ mod tests {
 
     #[test]
     fn a_pending_membership_of_the_same_servers_moves_with_them() {
-        let (old, moved) = ("server.1=x:1:2 server.2=y:1:2", parse(&format!("{TEMPLATE} version=100000003")));
+        let old = "server.1=x:1:2 server.2=y:1:2";
+        let moved = parse(&format!("{TEMPLATE} version=100000003"));
         assert_eq!(start(TEMPLATE, &format!("{old}\n\n#pending {old} version=100000003")), Ok((parse(TEMPLATE), vec![moved], 0)));
     }
 

@@ -88,7 +88,8 @@ impl Submissions {
         bytes: usize,
         trace: Option<Trace>,
     ) {
-        let (write_id, bytes) = ((write.session, write.cxid), self.window.reserve(table, id, bytes));
+        let write_id = (write.session, write.cxid);
+        let bytes = self.window.reserve(table, id, bytes);
         self.awaiting.insert(
             token,
             RequestAwaitingReplica { connection: id, write_id: Some(write_id), resubmissions: 0, sync: None, bytes, trace },
@@ -107,7 +108,8 @@ impl Submissions {
         bytes: usize,
         trace: Option<Trace>,
     ) {
-        let (sync, bytes) = (Some(Box::new(query.clone())), self.window.reserve(table, id, bytes));
+        let sync = Some(Box::new(query.clone()));
+        let bytes = self.window.reserve(table, id, bytes);
         self.awaiting
             .insert(token, RequestAwaitingReplica { connection: id, write_id: None, resubmissions: 0, sync, bytes, trace });
         self.queued.queries.push((token, query));

@@ -195,7 +195,8 @@ fn bucket_lower_bound(bucket: usize) -> u64 {
     if bucket < 16 {
         return bucket as u64;
     }
-    let (octave, sub_bucket) = ((bucket - 16) / 8, (bucket - 16) % 8);
+    let octave = (bucket - 16) / 8;
+    let sub_bucket = (bucket - 16) % 8;
     (8 + sub_bucket as u64) << (octave + 1)
 }
 

@@ -198,7 +198,8 @@ impl ConnectionTable {
             connection.decoded = DecodedWrites::default();
         }
 
-        let (bytes, input_bytes) = (connection.held_bytes(), connection.input.capacity());
+        let bytes = connection.held_bytes();
+        let input_bytes = connection.input.capacity();
         let before = core::mem::replace(&mut connection.buffered_bytes, bytes);
         let input_before = core::mem::replace(&mut connection.input_bytes, input_bytes);
         self.buffered_bytes = self.buffered_bytes - before + bytes;

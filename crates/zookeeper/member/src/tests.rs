@@ -244,7 +244,8 @@ impl Harness {
             return relays.output(id);
         }
         let Some(connection) = self.connections.table.get_mut(id) else { return BytesMut::new() };
-        (connection.is_socket_full, connection.output_len_max) = (false, 0);
+        connection.is_socket_full = false;
+        connection.output_len_max = 0;
         core::mem::take(&mut connection.output)
     }
 

@@ -167,7 +167,9 @@ impl Tracer {
             self.slow_threshold?;
         }
         let mut trace = self.new_trace(table, id, op, describe::write_path(write), self.frame_arrived_at)?;
-        (trace.started_at, trace.is_replicated, trace.admin_action) = (Some(now), true, admin_action);
+        trace.started_at = Some(now);
+        trace.is_replicated = true;
+        trace.admin_action = admin_action;
         Some(trace)
     }
 
@@ -181,7 +183,8 @@ impl Tracer {
     ) -> Option<Trace> {
         self.slow_threshold?;
         let mut trace = self.new_trace(table, id, opcode::SYNC, describe::query_path(sync), self.frame_arrived_at)?;
-        (trace.started_at, trace.is_replicated) = (Some(now), true);
+        trace.started_at = Some(now);
+        trace.is_replicated = true;
         Some(trace)
     }
 
@@ -221,7 +224,8 @@ impl Tracer {
         if let Some(connection) = table.get(trace.connection)
             && let Some(code) = connection.output.get(reply_start + 16..).and_then(<[u8]>::first_chunk)
         {
-            (trace.started_at, trace.code) = (Some(now), Some(i32::from_be_bytes(*code)));
+            trace.started_at = Some(now);
+            trace.code = Some(i32::from_be_bytes(*code));
             trace.reply_end = output_end(connection);
             self.replied.push(trace);
         }
@@ -263,7 +267,8 @@ impl Tracer {
     ) {
         let Some(connection) = table.get(id) else { return };
 
-        let (mut tokens, mut waiting) = (Vec::new(), Vec::new());
+        let mut tokens = Vec::new();
+        let mut waiting = Vec::new();
         for request in &connection.queue {
             match request {
                 WaitingRequest::Submitted { token, .. } => tokens.push(*token),
@@ -289,7 +294,8 @@ impl Tracer {
         for token in tokens {
             let users = users_of(table, settings, id).unwrap_or_default();
             if let Some(trace) = submissions.get_mut(token).and_then(|request| request.trace.as_mut()) {
-                (trace.users, trace.is_abandoned) = (users, true);
+                trace.users = users;
+                trace.is_abandoned = true;
             }
         }
 
@@ -389,7 +395,8 @@ fn users_of(table: &mut ConnectionTable, settings: &Settings, id: ConnectionId) 
     let Connection { traces, ids, .. } = table.get_mut(id)?;
     // A connection never loses an identity.
     if traces.named_ids != ids.len() {
-        (traces.users, traces.named_ids) = (authenticated_users(settings, ids), ids.len());
+        traces.users = authenticated_users(settings, ids);
+        traces.named_ids = ids.len();
     }
     Some(traces.users.clone())
 }

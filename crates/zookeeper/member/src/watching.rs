@@ -96,7 +96,8 @@ impl Reader<'_> {
     /// missed. Large requests are processed in batches, yielding to other clients.
     /// Returns whether the request is complete.
     pub(crate) fn restore_watches(&mut self, mut renewal: SetWatches) -> bool {
-        let (view, ReplyTarget { id, xid, op, received_at }) = (self.view, self.to);
+        let view = self.view;
+        let ReplyTarget { id, xid, op, received_at } = self.to;
         let ids = self.out.table.get(id).map_or(&[][..], |connection| &connection.ids);
         let missed = self.watches.live.restore(view.tree, id, ids, &mut renewal, WATCH_BATCH_SIZE);
         self.out.notify_watchers(MISSED_EVENT_ZXID, &missed);

@@ -79,14 +79,16 @@ pub(crate) async fn serve(clients: Rc<Clients>, listeners: Vec<TcpListener>, kin
     for address in listeners.iter().flat_map(TcpListener::local_addr) {
         info!(%address, ?kind, "listening for admin HTTP requests");
     }
-    let (permits, last_runs) = (Arc::new(Semaphore::new(CONNECTIONS_MAX)), Rc::new(LastRuns::default()));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let last_runs = Rc::new(LastRuns::default());
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Ok((stream, from)) = resolver::accept_any(&listeners).await else {
             tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        let (clients, last_runs) = (clients.clone(), last_runs.clone());
+        let clients = clients.clone();
+        let last_runs = last_runs.clone();
         runtime::task::spawn_local(async move {
             serve_connection(clients, stream, from, kind, &last_runs).await;
             drop(permit);
@@ -112,7 +114,9 @@ async fn serve_connection(
     };
 
     let caller = Caller { address: cli::socket::canonical(from), subject: certificate.map(|certificate| certificate.subject()) };
-    let (clients, caller, is_secure) = (&clients, &caller, stream.is_secure());
+    let clients = &clients;
+    let caller = &caller;
+    let is_secure = stream.is_secure();
     let response = service_fn(|request| async move {
         let mut response = respond(clients, request, caller, kind, last_runs).await;
         if is_secure {

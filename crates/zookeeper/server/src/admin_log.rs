@@ -22,7 +22,8 @@ impl Actor<'_> {
     }
 
     fn write_line(self, action: &str, result: &str, suppressed: Option<u64>) {
-        let (client, session) = (self.address.map(display), self.session.map(|session| format!("0x{session:x}")));
+        let client = self.address.map(display);
+        let session = self.session.map(|session| format!("0x{session:x}"));
         let user = Some(self.users).filter(|users| !users.is_empty());
         info!(target: ADMINISTRATIVE, action, client, session, user, result, suppressed, "administrative action");
     }

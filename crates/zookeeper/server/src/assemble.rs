@@ -149,8 +149,8 @@ pub(crate) fn member(
     };
 
     let mut observer_config = zab::ObserverConfig::default();
-    (observer_config.masters, observer_config.reconnect_delay) =
-        (config.observer_master_port.is_some(), config.observer_reconnect_delay);
+    observer_config.masters = config.observer_master_port.is_some();
+    observer_config.reconnect_delay = config.observer_reconnect_delay;
     let protocol = match repair_bound {
         Some(bound) => Protocol::repairing(zab_config, recovered.hard_state, bound, random_u64(), clock.now()),
         None => Protocol::new(zab_config, recovered, random_u64(), clock.now()),

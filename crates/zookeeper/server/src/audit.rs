@@ -79,14 +79,16 @@ impl AuditRecord for AuditLine {
 
     fn format(&self, line: &mut String) {
         let level = if self.event.result == AuditResult::Failure { "ERROR" } else { "INFO" };
-        let (time, message) = (self.time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S,%3f"), self.message());
+        let time = self.time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S,%3f");
+        let message = self.message();
         *line += &match &self.settings.layout {
             AuditLayout::AuditFile => format!("{time} {level} o.a.z.a.Slf4jAuditLogger: {message}"),
             AuditLayout::ServerLog { myid } => {
                 format!("{time} [myid:{myid}] - {level:<5} [audit:o.a.z.a.Slf4jAuditLogger@{}] - {message}", line!())
             }
             AuditLayout::Json => {
-                let (level, message) = (level.to_lowercase(), serde_json::Value::from(message));
+                let level = level.to_lowercase();
+                let message = serde_json::Value::from(message);
                 format!(r#"{{"level":"{level}","ts":"{:.6}","logger":"audit","msg":{message}}}"#, self.time)
             }
         };
@@ -97,7 +99,8 @@ impl AuditLine {
     /// The tab-separated fields. Tabs and line breaks in values are escaped, so a client can forge neither a field nor a line.
     fn message(&self) -> String {
         let AuditEvent { session, client, operation, path, mode, acl, result } = &self.event;
-        let (session, acl) = (session.map(|session| format!("0x{session:x}")), acl.as_deref().map(acl_text));
+        let session = session.map(|session| format!("0x{session:x}"));
+        let acl = acl.as_deref().map(acl_text);
         let result = match result {
             AuditResult::Success => "success",
             AuditResult::Failure => "failure",

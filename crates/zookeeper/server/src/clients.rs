@@ -297,8 +297,10 @@ impl Clients {
         }
 
         {
-            let (tree, status) = (self.core.tree(), self.core.replica.borrow().status());
-            let (standalone, now) = (self.core.config().is_standalone(), self.core.clock().now());
+            let tree = self.core.tree();
+            let status = self.core.replica.borrow().status();
+            let standalone = self.core.config().is_standalone();
+            let now = self.core.clock().now();
             let view = ServerView::new(&tree, &status, standalone, self.serves_clients(), now);
             let view = if self.is_read_only() { view.read_only() } else { view };
             action(&mut self.connections.borrow_mut(), &view);

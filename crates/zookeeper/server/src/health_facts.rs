@@ -81,14 +81,16 @@ async fn serve_clients(clients: &Clients) {
 async fn collect(clients: &Clients) -> EnsembleReport {
     let core = clients.core();
     let deadline = Instant::now() + PEER_TIMEOUT.max(core.config().tick / 2);
-    let (me, ensemble) = (core.config().id, core.servers());
+    let me = core.config().id;
+    let ensemble = core.servers();
 
     // Send all requests before awaiting any response, so that the peers share one deadline.
     let mut responses: BTreeMap<_, _> =
         ensemble.servers.keys().filter_map(|id| Some((id.0, core.shared.reports.request(id.0)?))).collect();
     let mut own = Some(own_report(clients).await);
 
-    let (mut members, mut ports) = (members(&ensemble, me), BTreeMap::new());
+    let mut members = members(&ensemble, me);
+    let mut ports = BTreeMap::new();
     for member in &mut members {
         let id = member.id.parse().expect("server ids are numbers");
         let report;
@@ -104,7 +106,8 @@ async fn collect(clients: &Clients) -> EnsembleReport {
 
         if let Some(report) = report {
             ports.insert(id, report.ports);
-            (member.version, member.facts) = (Some(report.version), Some(report.facts));
+            member.version = Some(report.version);
+            member.facts = Some(report.facts);
         } else if core.shared.peer_infos.is_quorate(NodeId(id)) == Some(false) {
             member.version = Some("Java ZooKeeper".to_owned());
         }
@@ -117,7 +120,8 @@ async fn collect(clients: &Clients) -> EnsembleReport {
 fn link_contact(core: &ReplicaThreadState, peer: NodeId) -> Contact {
     let voters = core.protocol().voters;
     // A starting server connects to all voters, and a server without a leader keeps dialing them.
-    let (is_voter, is_dialing) = (voters.contains(&core.config().me()), !core.serving() && voters.contains(&peer));
+    let is_voter = voters.contains(&core.config().me());
+    let is_dialing = !core.serving() && voters.contains(&peer);
     match core.shared.links.state_of(peer) {
         LinkState::Refused if is_voter || is_dialing => Contact::Failed,
         LinkState::Lost if is_dialing => Contact::TimedOut,

@@ -120,7 +120,8 @@ impl Memberships {
 
         // The file may have the only copy of a pending membership.
         previous.extend(file.pending().filter(|membership| reconfig_enabled && membership.version > current.version).cloned());
-        let (reported, by_peer) = (Vec::new(), SmallMap::new());
+        let reported = Vec::new();
+        let by_peer = SmallMap::new();
         let memberships = Memberships { disk, current, previous, reported, by_peer, reconfig_enabled };
         write_servers(&memberships.disk, memberships.text().as_bytes())?;
 

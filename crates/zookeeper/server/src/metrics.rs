@@ -101,7 +101,8 @@ impl MetricsInput<'_> {
             sink(name, MetricValueByType::Gauge(gauge));
         }
 
-        let (clients, member) = (self.client_counters, self.member_counters);
+        let clients = self.client_counters;
+        let member = self.member_counters;
         each!(sink, Counter of clients => bytes_received_count, response_bytes, watch_bytes, connection_request_count);
         each!(sink, Counter of clients => connection_revalidate_count, connection_rejected, connection_drop_count);
         each!(sink, Counter of clients => sessionless_connections_expired, cnxn_closed_without_zk_server_running);

@@ -211,7 +211,9 @@ async fn write_packet(mut socket: &ClientOrPeerSocket, status: i32, token: &[u8]
 async fn read_packet(mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> Result<QuorumAuthPacket> {
     loop {
         if let Some(mut head) = unread.get(..16) {
-            let (magic, status, length) = (head.get_i64(), head.get_i32(), head.get_i32());
+            let magic = head.get_i64();
+            let status = head.get_i32();
+            let length = head.get_i32();
             let length = token_length(magic, length)?;
             if unread.len() >= 16 + length {
                 unread.advance(16);
@@ -225,7 +227,9 @@ async fn read_packet(mut socket: &ClientOrPeerSocket, unread: &mut BytesMut) -> 
 }
 
 async fn read_packet_unbuffered(mut socket: &ClientOrPeerSocket) -> Result<QuorumAuthPacket> {
-    let (magic, status, length) = (socket.read_i64().await?, socket.read_i32().await?, socket.read_i32().await?);
+    let magic = socket.read_i64().await?;
+    let status = socket.read_i32().await?;
+    let length = socket.read_i32().await?;
     let mut token = vec![0; token_length(magic, length)?];
     socket.read_exact(&mut token).await?;
     Ok(QuorumAuthPacket { status, token })
@@ -242,7 +246,8 @@ mod tests {
     use tokio::net::{TcpListener, TcpStream};
 
     fn peer_auth(password: &str, required: bool) -> PeerAuth {
-        let (user, password) = ("servers".to_owned(), password.to_owned());
+        let user = "servers".to_owned();
+        let password = password.to_owned();
         let accepted = AcceptedPeerCredentials::Passwords(BTreeMap::from([(user.clone(), password.clone())]));
         PeerAuth { local: Some(LocalPeerCredentials::Password { user, password }), accepted, required }
     }

@@ -180,7 +180,8 @@ pub(crate) async fn run(parts: ProtocolLoopParts) {
 
 impl ZooKeeperProtocolIo {
     async fn run(&mut self, mut queues: ProtocolInputQueues<PeerEvent, DiskEvent, MessageFromReplica>) -> FatalError {
-        let (mut timer, mut clock_jumps) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
+        let mut timer = LoopTimer::new(self.clock);
+        let mut clock_jumps = ClockJumpDetector::new(self.clock);
         let mut batch = InputBatch::default();
 
         loop {

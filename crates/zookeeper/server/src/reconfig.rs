@@ -218,7 +218,8 @@ mod tests {
     #[test]
     fn joining_server_keeps_its_own_line() {
         let dir = tempfile::tempdir().unwrap();
-        let (zoo_cfg, before) = (dir.path().join("zoo.cfg"), "server.1=a:1:2\nserver.2=b:1:2\n");
+        let zoo_cfg = dir.path().join("zoo.cfg");
+        let before = "server.1=a:1:2\nserver.2=b:1:2\n";
         fs::write(&zoo_cfg, before).unwrap();
         let local = Server::parse("b:1:2").unwrap();
         let mut files =

@@ -130,7 +130,8 @@ impl ReplicaLoop {
             .await;
 
             // A session's ping may still wait in its socket, so read the sockets before the timer expires any session.
-            (self.now, self.wall) = (self.core.clock().now(), wall());
+            self.now = self.core.clock().now();
+            self.wall = wall();
             let drain_first = self.batch.timeout && expiry_guard.reads_sockets_first(self.now, self.core.tree().deadline());
             self.batch.timeout &= !drain_first;
 

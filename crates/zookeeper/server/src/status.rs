@@ -109,15 +109,20 @@ impl ProtocolStatus {
     /// Copies the protocol's state, reusing allocations.
     pub(crate) fn update(&mut self, protocol: &Protocol) {
         let configuration = protocol.configuration();
-        (self.leader, self.established) = (protocol.leader(), protocol.established());
-        (self.accepted_epoch, self.current_epoch, self.round) =
-            (protocol.accepted_epoch(), protocol.current_epoch(), protocol.round());
-        (self.last, self.synced, self.writes_since) = (protocol.last(), protocol.synced(), protocol.write_pending_since());
+        self.leader = protocol.leader();
+        self.established = protocol.established();
+        self.accepted_epoch = protocol.accepted_epoch();
+        self.current_epoch = protocol.current_epoch();
+        self.round = protocol.round();
+        self.last = protocol.last();
+        self.synced = protocol.synced();
+        self.writes_since = protocol.write_pending_since();
         self.is_observer_master = protocol.is_observer_master();
         self.serves_read_only = protocol.serves_read_only();
         self.is_membership_changing = protocol.memberships().count() > 1 || !protocol.previous_configurations().is_empty();
         self.has_vote = configuration.weight(protocol.id()) > 0;
-        (self.has_forgotten, self.has_diverged) = (protocol.has_forgotten(), protocol.has_diverged());
+        self.has_forgotten = protocol.has_forgotten();
+        self.has_diverged = protocol.has_diverged();
         self.is_repairing = protocol.is_repairing();
         self.awaited_voters.clear();
         self.awaited_voters.extend(protocol.awaited_voters());
@@ -150,7 +155,8 @@ impl ProtocolStatus {
 impl SharedStatus {
     /// All other members, plus this leader's learners.
     pub(crate) fn peers(&self, me: NodeId) -> Vec<NodeId> {
-        let (servers, protocol) = (self.servers(), self.protocol());
+        let servers = self.servers();
+        let protocol = self.protocol();
         let learners: &[_] = if protocol.is_observer_master { &[] } else { &protocol.learners };
         let learners = learners.iter().map(|&(id, _)| id);
         servers.servers.keys().copied().chain(learners).filter(|&id| id != me).collect()

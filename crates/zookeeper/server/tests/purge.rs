@@ -44,8 +44,11 @@ fn purges_only_at_startup_and_after_each_interval() {
     let dir = tempdir().expect("create temp dir");
     let serve = |interval| {
         Standalone::start(|config| {
-            (config.data_dir, config.data_log_dir) = (dir.path().to_owned(), dir.path().to_owned());
-            (config.snap_count, config.prealloc_bytes, config.purge_interval) = (2, 1 << 16, interval);
+            config.data_dir = dir.path().to_owned();
+            config.data_log_dir = dir.path().to_owned();
+            config.snap_count = 2;
+            config.prealloc_bytes = 1 << 16;
+            config.purge_interval = interval;
         })
     };
     write(&serve(None), &dir, 8);

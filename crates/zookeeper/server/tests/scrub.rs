@@ -10,8 +10,11 @@ use tempfile::{TempDir, tempdir};
 
 fn serve(dir: &TempDir, purge_interval: Option<Duration>) -> Standalone {
     Standalone::start(|config| {
-        (config.data_dir, config.data_log_dir) = (dir.path().to_owned(), dir.path().to_owned());
-        (config.snap_count, config.prealloc_bytes, config.purge_interval) = (6, 1 << 16, purge_interval);
+        config.data_dir = dir.path().to_owned();
+        config.data_log_dir = dir.path().to_owned();
+        config.snap_count = 6;
+        config.prealloc_bytes = 1 << 16;
+        config.purge_interval = purge_interval;
         config.scrub.interval = Some(Duration::from_millis(1));
     })
 }
@@ -46,7 +49,8 @@ fn standalone_server_loses_nothing_to_damage_that_the_scrub_finds() {
         // Restart without periodic snapshots, which could make the damaged file obsolete.
         drop(server);
         let server = Standalone::start(|config| {
-            (config.data_dir, config.data_log_dir) = (dir.path().to_owned(), dir.path().to_owned());
+            config.data_dir = dir.path().to_owned();
+            config.data_log_dir = dir.path().to_owned();
             config.scrub.interval = Some(Duration::from_millis(1));
         });
         let names =

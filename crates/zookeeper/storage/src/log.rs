@@ -251,7 +251,9 @@ impl Log {
             log.remove_all()?;
             log.files.clear();
             *log.index.lock().expect("index lock poisoned") = Index::new(position);
-            (log.base, log.last, log.valid_snapshot) = (position, position, position);
+            log.base = position;
+            log.last = position;
+            log.valid_snapshot = position;
             log.corrupt_snapshots.retain(|&corrupt| corrupt < position);
             log.summary = Some(Summary::create(&log.disk, log.head(), &Links::new())?);
             Ok(durable)
@@ -360,7 +362,9 @@ impl Log {
             self.with_summary(|summary| summary.link(entry.position, preceding))?;
             let current = Appender::create(&self.disk, self.options, entry.position)?;
             self.index.lock().expect("index lock poisoned").add_file(current.number(), current.file());
-            let (number, file, position) = (current.number(), current.file(), entry.position);
+            let number = current.number();
+            let file = current.file();
+            let position = entry.position;
             self.files.push(LogFile { number, file, start: record::FILE_HEADER_BYTES, first: position, last: position });
             self.current = Some(current);
         }

@@ -64,7 +64,8 @@ mod tests {
 
     #[test]
     fn copy_is_restored_but_a_renamed_directory_is_not() {
-        let (original, copy) = (used_dir(), used_dir());
+        let original = used_dir();
+        let copy = used_dir();
         let origin = directory::path(ORIGIN);
         fs::write(copy.path().join(&origin), "1 1\n").unwrap();
         assert!(is_restored(copy.path()));

@@ -128,7 +128,8 @@ impl<'a> Startup<'a> {
             opened => opened?,
         };
         log.corrupt_snapshots = invalid.iter().map(|(position, _)| *position).collect();
-        let (last, hard_state) = (contents.last, log.hard_state());
+        let last = contents.last;
+        let hard_state = log.hard_state();
         // An invalid snapshot beyond the log is fatal, unless the server never entered its epoch and thus never acknowledged it.
         if let Some(newer) = invalid.iter().position(|(position, _)| *position > last && position.epoch <= hard_state.current) {
             return Err(invalid.swap_remove(newer).1.into());

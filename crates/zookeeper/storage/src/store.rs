@@ -153,7 +153,8 @@ fn open_with(
     remove_marker(&data, ACCEPT_LOSS)?;
     let can_resume_epoch = standalone::resolve_epoch(&data, options.standalone, hard_state)?;
     let journal = Journal::open_as(&data, JOURNAL)?;
-    let (snapshot, base) = (newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position), log.base());
+    let snapshot = newest.as_ref().map_or(Position::ZERO, PublishedSnapshot::position);
+    let base = log.base();
     let recovered =
         Recovered { hard_state, last, snapshot, base, before, tail, reconfigs, trusted, repair_bound, can_resume_epoch };
     let lock = Lock { _data: data_lock, _log: log_lock };

@@ -38,7 +38,9 @@ impl Survey {
     /// Both disks must be read-only, with shared locks.
     pub fn read(data: &Disk, log: &Disk) -> Result<Survey, OpenError> {
         let _locks = [lock_if_used(data)?, lock_if_used(log)?];
-        let (epochs, evidence, snapshots) = (StoredEpochs::read(data)?, Evidence::read(log)?, Snapshots::new(data));
+        let epochs = StoredEpochs::read(data)?;
+        let evidence = Evidence::read(log)?;
+        let snapshots = Snapshots::new(data);
         let damage = metadata_damage(data, log, epochs, &evidence)?;
         let snapshot = snapshots.search()?.newest;
         // Another implementation may have followed a later leader, which truncated the log.

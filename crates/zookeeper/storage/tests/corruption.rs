@@ -23,7 +23,10 @@ const CORRUPTIONS: [Corruption; 3] = [Corruption::BitFlip, Corruption::Zeroed, C
 fn server(seed: u64, entries: u64, options: Options) -> (MemoryDisk, Vec<TxnId>) {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), options).unwrap();
-    let (mut rng, mut txns, mut written, mut epoch) = (Rng::new(seed), Vec::new(), 0, 1);
+    let mut rng = Rng::new(seed);
+    let mut txns = Vec::new();
+    let mut written = 0;
+    let mut epoch = 1;
     while written < entries {
         epoch += u64::from(rng.one_in(1, 20));
         let hard_state = HardState { epoch, current: epoch, ..HardState::default() };
@@ -118,7 +121,8 @@ fn corruption_is_detected_or_harmless_in_quorate_log() {
 #[test]
 #[ignore = "takes minutes: part of `cargo xtask prove`"]
 fn corruption_is_detected_or_harmless_in_many_logs() {
-    let (mut count, mut detected) = (0, 0);
+    let mut count = 0;
+    let mut detected = 0;
     let sample = std::env::var("QUORATE_SECTORS_SEED").ok().map(|seed| seed.parse::<usize>().unwrap() % 11);
     for seed in (100..120).skip(sample.unwrap_or(0)).step_by(if sample.is_some() { 11 } else { 1 }) {
         let (disk, txns) = server(seed, 1_500, SMALL);
@@ -256,7 +260,8 @@ fn java_log_corruption_is_silent_only_at_last_record() {
             .into_iter()
             .map(|path| {
                 let bytes = disk.bytes(&path);
-                let (mut last, end) = (16, end_of_records(&bytes));
+                let mut last = 16;
+                let end = end_of_records(&bytes);
                 while let Some(next) =
                     Some(last + 13 + u32::from_be_bytes(bytes[last + 8..last + 12].try_into().unwrap()) as usize)
                     && next < end
@@ -266,7 +271,8 @@ fn java_log_corruption_is_silent_only_at_last_record() {
                 (path, last)
             })
             .collect();
-        let (mut detected, mut lost) = (0, 0);
+        let mut detected = 0;
+        let mut lost = 0;
         for (path, sector) in sectors(&disk) {
             for corruption in CORRUPTIONS {
                 let corrupted = disk.copy();
@@ -354,7 +360,8 @@ fn flipped_bit_in_the_last_record_is_no_torn_write() {
         store.log.write(&[persist(index, hard_state, Some(Append { after, entries }))]).unwrap();
         store.log.sync().unwrap();
     }
-    let (failed, path) = (disk.after_the_worst_power_failure(), logs(&disk).pop().unwrap());
+    let failed = disk.after_the_worst_power_failure();
+    let path = logs(&disk).pop().unwrap();
     for bit in (16 + 153) * 8..(16 + 2 * 153) * 8 {
         let disk = failed.copy();
         disk.corrupt(&path, |bytes| bytes[bit / 8] ^= 1 << (bit % 8));
@@ -387,7 +394,8 @@ fn torn_bytes_before_sync_mark_are_erased() {
     let disk = MemoryDisk::new();
     let mut store = open(&disk.disk(), SMALL).unwrap();
     let hard_state = |epoch| Some(HardState { epoch, current: epoch, ..HardState::default() });
-    let (first, second) = (Position::new(1, 1), Position::new(1, 2));
+    let first = Position::new(1, 1);
+    let second = Position::new(1, 2);
     // The record ends 7 bytes before a sector boundary, so the sync mark is one sector further.
     let long = vec![entry(first, 1, 436)];
     store.log.write(&[persist(1, hard_state(1), Some(Append { after: Position::ZERO, entries: long }))]).unwrap();

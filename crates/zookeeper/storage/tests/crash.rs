@@ -223,7 +223,8 @@ impl Scenario {
             last <= hard_state.current && hard_state.current <= hard_state.epoch,
             "{context}: {hard_state:?} is inconsistent with last logged epoch {last}"
         );
-        let (oldest, newest) = (self.synced.hard_state, self.state.hard_state);
+        let oldest = self.synced.hard_state;
+        let newest = self.state.hard_state;
         assert!(
             oldest.epoch <= hard_state.epoch && hard_state.epoch <= newest.epoch.max(oldest.epoch),
             "{context}: {hard_state:?}"

@@ -12,7 +12,8 @@ const OPTIONS: Options = Options { snapshot_retain_count: Some(3), tail_bytes: 1
 /// Creates a server that started `starts` times, each time in a new epoch so that zxids cannot reveal a missing file. Every
 /// second epoch has a snapshot. Epoch 3 arrived as a leader's snapshot and is not in the log.
 fn server_with_epochs(starts: u64) -> (MemoryDisk, Vec<TxnId>) {
-    let (disk, mut txns) = (MemoryDisk::new(), Vec::new());
+    let disk = MemoryDisk::new();
+    let mut txns = Vec::new();
     for epoch in 1..=starts {
         let mut store = open(&disk.disk(), OPTIONS).unwrap();
         let entries: Vec<_> = (1..=3).map(|index| entry(Position::new(epoch, index), epoch * 10 + index, 20)).collect();

@@ -23,7 +23,8 @@ fn start(disk: &MemoryDisk, has_peers: bool) -> Result<OpenedStoreParts, OpenErr
 
 /// Three epochs in a file each, with a snapshot that covers 50 transactions of the first.
 fn server(is_killed: bool) -> (MemoryDisk, Vec<TxnId>) {
-    let (disk, mut txns) = (MemoryDisk::new(), Vec::new());
+    let disk = MemoryDisk::new();
+    let mut txns = Vec::new();
     for epoch in 1..=3 {
         let mut store = start(&disk, true).unwrap();
         txns.extend(write(&mut store, &(1..=60).map(|index| (epoch, index)).collect::<Vec<_>>()));
@@ -121,7 +122,8 @@ fn lost_file_is_detected_after_a_kill_at_any_point_of_a_truncation() {
     let (original, _) = server(false);
     // The third position is between two entries.
     for (after, kept) in [((3, 30), (3, 30)), ((2, 30), (2, 30)), ((2, 70), (2, 60))] {
-        let (after, kept) = (Position::new(after.0, after.1), Position::new(kept.0, kept.1));
+        let after = Position::new(after.0, after.1);
+        let kept = Position::new(kept.0, kept.1);
         for operations in 0.. {
             let disk = original.copy();
             let mut store = start(&disk, true).unwrap();
@@ -262,7 +264,9 @@ fn truncation_does_not_stop_at_a_corrupt_record() {
 
 #[test]
 fn stored_membership_survives_damage_to_its_file() {
-    let ((disk, _), path, text) = (server(false), "version-2/quorate.servers", b"server.1=a:1:2\nversion=0\n");
+    let (disk, _) = server(false);
+    let path = "version-2/quorate.servers";
+    let text = b"server.1=a:1:2\nversion=0\n";
     write_servers(&disk.disk(), text).unwrap();
     let intact = disk.bytes(path);
     for at in 0..intact.len() {
@@ -310,7 +314,8 @@ fn history_that_the_leader_may_lack_is_preserved() {
 #[test]
 fn live_copy_may_lag_its_summary_but_not_lack_a_block_or_file() {
     let copy = |change: fn(&MemoryDisk)| {
-        let ((disk, _), dir) = (server(true), tempfile::tempdir().unwrap());
+        let (disk, _) = server(true);
+        let dir = tempfile::tempdir().unwrap();
         change(&disk);
         std::fs::create_dir(dir.path().join("version-2")).unwrap();
         disk.files("version-2").iter().for_each(|path| std::fs::write(dir.path().join(path), disk.bytes(path)).unwrap());

@@ -196,7 +196,8 @@ fn foreign_data_is_rejected() {
 #[test]
 fn swapped_or_unmounted_dirs_are_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    let (data, log) = (Disk::real(&dir.path().join("data")), Disk::real(&dir.path().join("log")));
+    let data = Disk::real(&dir.path().join("data"));
+    let log = Disk::real(&dir.path().join("log"));
     let open = |data: &Disk, log: &Disk| {
         zookeeper_storage::open(data.clone(), log.clone(), SMALL, || vec![stream(Position::ZERO, &[]).into()])
     };
@@ -235,7 +236,8 @@ fn log_without_snapshot_requires_trust_empty() {
 
 #[test]
 fn leftover_trust_empty_does_not_hide_lost_snapshots() {
-    let (disk, trusting) = (MemoryDisk::new(), Options { trust_empty_snapshot: true, ..SMALL });
+    let disk = MemoryDisk::new();
+    let trusting = Options { trust_empty_snapshot: true, ..SMALL };
     let written = write(&mut open(&disk.disk(), trusting).unwrap(), &[(1, 1), (1, 2)]);
     zookeeper_storage::write_servers(&disk.disk(), b"version=0").unwrap();
     for _ in 0..2 {

@@ -116,7 +116,9 @@ impl Service {
         let challenge = Directives::read(challenge)?;
         let nonce = challenge.get("nonce")?;
         let input = DigestInput { service: self, nonce, client_nonce: client_nonce.as_bytes(), user, password };
-        let (uri, realm, quoted) = (self.uri(), self.realm, |text: &str| text.replace('\\', "\\\\").replace('"', "\\\""));
+        let uri = self.uri();
+        let realm = self.realm;
+        let quoted = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"");
         let (response, reply) = input.compute(uri.as_bytes(), None);
         let text = format!(
             "charset=utf-8,username=\"{}\",realm=\"{realm}\",nonce=\"{}\",nc=00000001,cnonce=\"{client_nonce}\",digest-uri=\"{uri}\",\
@@ -266,8 +268,8 @@ mod tests {
         for invalid in ["", "=", "\"", "username", "x=\"\\", &long] {
             assert!(verify_response(invalid).is_err(), "{invalid}");
         }
-        let (wrong, invalid) =
-            (CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| Some("x")), CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| None));
+        let wrong = CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| Some("x"));
+        let invalid = CLIENTS.verify(NONCE, RESPONSE.as_bytes(), |_| None);
         assert_eq!((wrong, invalid), (Err(DigestError::IncorrectPassword), Err(DigestError::UnknownUser)));
     }
 

@@ -54,7 +54,9 @@ pub fn decode(packet: &Bytes, limit: usize) -> Result<ClientWriteRequest, Malfor
     let ids = reader.ids()?;
 
     let mut reader = Reader::new(&data, limit);
-    let (session, cxid, operation) = (reader.long()?, reader.int()?, reader.int()?);
+    let session = reader.long()?;
+    let cxid = reader.int()?;
+    let operation = reader.int()?;
     let record = reader.rest();
     // Java servers reject unknown operations locally and never forward them.
     let unknown = WriteOp::Rejected { op: operation, error: ErrorCode::Unimplemented };

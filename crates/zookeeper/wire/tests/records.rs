@@ -277,7 +277,8 @@ fn packets_match_java() {
     );
     assert_packet("packet_follower_info", info);
     assert_packet("packet_uptodate", Packet::UpToDate);
-    let (current, last) = (Some(2), Some(Position::new(2, 7)));
+    let current = Some(2);
+    let last = Some(Position::new(2, 7));
     assert_packet("packet_ack_epoch", Packet::AckEpoch { current, last });
     assert_packet("packet_ack_epoch_again", Packet::AckEpoch { current: None, last: None });
     let data = txn::encode(&create2());
@@ -303,7 +304,8 @@ fn streamed_and_collected_children_encode_identically() {
     let stat = Stat { num_children: 2, czxid: 7, ..Stat::default() };
     let children = vec!["a".to_owned(), "b".to_owned()];
     for op in [opcode::GET_CHILDREN, opcode::GET_CHILDREN2] {
-        let (mut collected, mut streamed) = (BytesMut::new(), BytesMut::new());
+        let mut collected = BytesMut::new();
+        let mut streamed = BytesMut::new();
         client::encode_children(3, 9, op, children.iter().map(String::as_str), &stat, &mut streamed);
         client::encode_reply(3, 9, op, &Ok(OpResponse::Children { children: children.clone(), stat }), &mut collected);
         assert_eq!(streamed, collected);

@@ -218,7 +218,8 @@ proptest! {
         let stream: Vec<u8> = packets.iter().flat_map(|packet| sender.encode(packet)).collect();
         // Deliver the stream in two chunks, as a socket might.
         let split = split.index(stream.len() + 1);
-        let (mut buffer, mut decoded) = (BytesMut::new(), Vec::new());
+        let mut buffer = BytesMut::new();
+        let mut decoded = Vec::new();
         for chunk in [&stream[..split], &stream[split..]] {
             buffer.extend_from_slice(chunk);
             while let Some(received) = quorum::decode(&mut buffer, DEFAULT_LIMIT).unwrap() {

@@ -100,7 +100,8 @@ impl Tree {
         self.update_stat(parent, |parent| {
             let cversion = if parent_cversion == -1 { parent.cversion.wrapping_add(1) } else { parent_cversion };
             if cversion > parent.cversion {
-                (parent.cversion, parent.pzxid) = (cversion, zxid);
+                parent.cversion = cversion;
+                parent.pzxid = zxid;
             }
         });
 
@@ -150,7 +151,8 @@ impl Tree {
 
         let slot = self.nodes.find(path).ok_or(ErrorCode::NoNode)?;
         let node = self.nodes.get(slot);
-        let (path, bytes) = (node.path.clone(), node.data_length() as i64);
+        let path = node.path.clone();
+        let bytes = node.data_length() as i64;
         let acl = self.acls.get(node.acl).clone();
         let parent_acl = self.acls.get(self.nodes.get(parent).acl).clone();
 
@@ -194,7 +196,10 @@ impl Tree {
         let (path, growth) = self.put_data(slot, data.as_deref());
         let content = digest::content(&path, data.as_deref().unwrap_or(&[]), self.charset);
         self.update_stat(slot, |node| {
-            (node.mzxid, node.mtime, node.version, node.content) = (zxid, header.time, version, content);
+            node.mzxid = zxid;
+            node.mtime = header.time;
+            node.version = version;
+            node.content = content;
         });
 
         let stat = self.stat_of(slot);
@@ -265,7 +270,8 @@ impl Tree {
     /// Recomputes and stores the usage of the subtree at `quota_path` (Java: `DataTree.updateQuotaForPath`).
     pub(crate) fn recompute_quota_usage(&mut self, quota_path: &str) {
         let Some(slot) = self.nodes.find(&quota::stats_of(quota_path)) else { return };
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         if let Some(top) = self.nodes.find(quota_path) {
             for node in self.nodes.subtree(top) {
                 count += 1;

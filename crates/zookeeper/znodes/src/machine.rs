@@ -20,7 +20,8 @@ impl StateMachine for Tree {
     type Cursor = SnapshotCursor;
 
     fn set_time(&mut self, now: Instant, wall: WallTime) {
-        (self.now, self.wall) = (now, millis(wall));
+        self.now = now;
+        self.wall = millis(wall);
     }
 
     fn prepare(&mut self, next: Position, wall: WallTime, from: NodeId, request: ClientWriteRequest) -> Txn {
@@ -32,7 +33,8 @@ impl StateMachine for Tree {
     fn on_step_down(&mut self) {
         self.pending = PendingChanges::new(self.settings.hash_seed);
         self.leader_state = None;
-        (self.ensemble, self.prepared_reconfig) = (None, Position::ZERO);
+        self.ensemble = None;
+        self.prepared_reconfig = Position::ZERO;
     }
 
     fn apply(&mut self, position: Position, command: Txn, events: &mut Vec<Event>) -> Response {

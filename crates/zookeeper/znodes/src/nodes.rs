@@ -60,7 +60,10 @@ impl Node {
     /// Creates an unlinked node. The data is copied, because it is often a slice that would keep a larger buffer alive.
     pub(crate) fn new(path: Arc<str>, data: Option<&[u8]>, stat: StoredStat, acl: AclKey) -> Node {
         let data = data.map(Bytes::copy_from_slice);
-        let (parent, first_child, next, previous) = (NONE, NONE, NONE, NONE);
+        let parent = NONE;
+        let first_child = NONE;
+        let next = NONE;
+        let previous = NONE;
         Node {
             path,
             data,
@@ -212,7 +215,9 @@ impl Nodes {
         let vacant = self.vacant.clone();
         let node = self.get_mut(slot);
         assert_eq!(node.children, 0, "{} still has children", node.path);
-        let (parent, next, previous) = (node.parent, node.next, node.previous);
+        let parent = node.parent;
+        let next = node.next;
+        let previous = node.previous;
         node.data = None;
         let path = core::mem::replace(&mut node.path, vacant);
         if previous != NONE {
@@ -369,7 +374,8 @@ mod tests {
     #[test]
     fn shared_flag_survives_page_copy() {
         let mut nodes = tree(&["/a", "/b"]);
-        let (a, b) = (nodes.find("/a").unwrap(), nodes.find("/b").unwrap());
+        let a = nodes.find("/a").unwrap();
+        let b = nodes.find("/b").unwrap();
         nodes.take_outdated();
         let _frozen = nodes.freeze();
         nodes.share(a);

@@ -142,7 +142,8 @@ impl PendingChanges {
         self.records.clear();
         self.owned.clear();
         self.order.clear();
-        (self.last_digest, self.undo) = (None, None);
+        self.last_digest = None;
+        self.undo = None;
     }
 
     fn put(&mut self, path: Arc<str>, record: Option<LatestPendingChange>) -> Option<LatestPendingChange> {

@@ -201,7 +201,8 @@ impl Tree {
 
         let before = parent.stat;
         let parent_cversion = before.cversion.wrapping_add(1);
-        (parent.stat.cversion, parent.stat.pzxid) = (parent_cversion, ctx.zxid);
+        parent.stat.cversion = parent_cversion;
+        parent.stat.pzxid = ctx.zxid;
         parent.children += 1;
 
         let owner = EphemeralOwner::encode(kind, ctx.session, ephemeral, ttl);

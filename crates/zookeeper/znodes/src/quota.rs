@@ -131,7 +131,8 @@ impl QuotaValues {
 
     /// Adds the deltas to the node count and the byte count.
     pub(crate) fn plus(mut self, count: i64, bytes: i64) -> QuotaValues {
-        let (count, bytes) = (self.count().wrapping_add(count), self.bytes().wrapping_add(bytes));
+        let count = self.count().wrapping_add(count);
+        let bytes = self.bytes().wrapping_add(bytes);
         self.values.insert("count".into(), count);
         self.values.insert("bytes".into(), bytes);
         self

@@ -70,9 +70,11 @@ impl Tree {
         let Some((limits, used)) = self.limits_and_usage(quota_path) else { return Ok(()) };
         for (resource, used, delta) in [(QuotaResource::Count, used.count(), count), (QuotaResource::Bytes, used.bytes(), bytes)]
         {
-            let (limit, usage) = (limits.limit(resource), used.saturating_add(delta));
+            let limit = limits.limit(resource);
+            let usage = used.saturating_add(delta);
             if delta != 0 && limit.value > -1 && usage > limit.value {
-                let (key, is_rejected) = ((String::from(quota_path), resource), limit.is_hard && self.settings.enforce_quota);
+                let key = (String::from(quota_path), resource);
+                let is_rejected = limit.is_hard && self.settings.enforce_quota;
                 let writes = self.quota_violations.get(&key).map_or(0, |violation| violation.writes) + 1;
                 self.quota_violations.insert(key, QuotaViolation { limit, usage, is_rejected, writes });
                 if is_rejected {

@@ -137,7 +137,10 @@ impl Tree {
         let Some(slot) = slot else { return };
         self.put_data(slot, Some(text));
         self.update_stat(slot, |node| {
-            (node.version, node.mzxid, node.mtime, node.content) = (-1, version, time, content);
+            node.version = -1;
+            node.mzxid = version;
+            node.mtime = time;
+            node.content = content;
         });
     }
 

@@ -26,7 +26,8 @@ impl Tree {
         let mut tree = Tree::with_root_only(settings, StoredStat::default());
         tree.applied = Position::from_zxid(zxid as u64);
         for _ in 0..reader.count("the session count")? {
-            let (id, timeout) = (reader.i64("a session id")?, reader.i32("a session timeout")?);
+            let id = reader.i64("a session id")?;
+            let timeout = reader.i32("a session timeout")?;
             tree.sessions.insert(id, timeout);
         }
         let acl_keys = tree.restore_acls(&mut reader)?;

@@ -23,7 +23,8 @@ impl Tree {
     pub fn share(&self, path: &str) -> Option<PublishableNode> {
         let slot = self.nodes.find(path)?;
         let node = self.nodes.share(slot);
-        let (stat, acl) = (self.stat_of(slot), self.acls.get(node.acl).clone());
+        let stat = self.stat_of(slot);
+        let acl = self.acls.get(node.acl).clone();
         Some(PublishableNode { path: node.path.clone(), data: node.data.clone(), stat, acl })
     }
 

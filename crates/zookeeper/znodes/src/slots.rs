@@ -56,7 +56,8 @@ mod tests {
 
     #[test]
     fn write_copies_one_page_and_preserves_clone() {
-        let (mut slots, count) = (Slots::new(), 2 * SLOTS_PER_PAGE * PAGES_PER_SEGMENT + 3);
+        let mut slots = Slots::new();
+        let count = 2 * SLOTS_PER_PAGE * PAGES_PER_SEGMENT + 3;
         for index in 0..count {
             assert_eq!(slots.grow(|| 0), index);
             *slots.get_mut(index) = index;

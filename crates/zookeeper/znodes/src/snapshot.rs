@@ -85,7 +85,8 @@ impl SnapshotCursor {
     /// Makes the remaining nodes use their current data and Stat in `tree`, the source of this snapshot. Deleted nodes are
     /// omitted. Only tests and the simulator call this, to produce the fuzzy snapshots that a server must be able to read.
     pub fn make_fuzzy(&mut self, tree: &Tree) {
-        (self.later_nodes, self.digest) = (Some(tree.nodes.freeze()), digest_of(tree));
+        self.later_nodes = Some(tree.nodes.freeze());
+        self.digest = digest_of(tree);
     }
 
     /// Writes one record and returns the next stage.

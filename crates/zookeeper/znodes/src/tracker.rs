@@ -48,7 +48,8 @@ impl SessionTracker {
 
     /// Adds a session if it is not tracked yet, and restarts its timeout.
     pub fn track(&mut self, now: Instant, id: i64, timeout: i32) {
-        let (expires, bucket) = (self.expiry(now, timeout), Instant::NEVER);
+        let expires = self.expiry(now, timeout);
+        let bucket = Instant::NEVER;
         self.sessions.entry(id).or_insert(TrackedSession { timeout, expires, bucket, closing: false, owner: Owner::Unknown });
         self.reschedule(id, expires);
     }

@@ -137,7 +137,8 @@ impl Tree {
 
     pub(crate) fn stat_of(&self, slot: NodeSlot) -> Stat {
         let node = self.nodes.get(slot);
-        let (stat, children) = (&node.stat, node.children() as i32);
+        let stat = &node.stat;
+        let children = node.children() as i32;
         Stat {
             czxid: stat.czxid,
             mzxid: stat.mzxid,
@@ -171,7 +172,8 @@ impl Tree {
 
     /// Inserts a node under its parent, and updates the size, digest and owner indexes.
     pub(crate) fn attach(&mut self, node: Node, parent: NodeSlot) -> NodeSlot {
-        let (path, owner) = (node.path.clone(), self.owner(&node.stat));
+        let path = node.path.clone();
+        let owner = self.owner(&node.stat);
         self.data_size += (path.len() + node.data_length()) as u64;
         self.add_to_digest(&path, &node.stat);
         let slot = self.nodes.insert(node, parent);
@@ -193,7 +195,9 @@ impl Tree {
     /// Removes a leaf node, releases its ACL, and updates the size, digest and owner indexes.
     pub(crate) fn detach(&mut self, slot: NodeSlot) {
         let node = self.nodes.get(slot);
-        let (path, stat, acl) = (node.path.clone(), node.stat, node.acl);
+        let path = node.path.clone();
+        let stat = node.stat;
+        let acl = node.acl;
         self.data_size -= (path.len() + node.data_length()) as u64;
         self.remove_from_digest(&path, &stat);
         self.acls.release(acl);

@@ -123,10 +123,12 @@ proptest! {
 
     #[test]
     fn tree_matches_model(history in history()) {
-        let (mut leader, mut model) = (leader(), Model::new());
+        let mut leader = leader();
+        let mut model = Model::new();
         for step in history {
             leader.advance_clock(1);
-            let (zxid, time) = (leader.next.zxid() as i64, leader.wall.0.as_millis() as i64);
+            let zxid = leader.next.zxid() as i64;
+            let time = leader.wall.0.as_millis() as i64;
             let response = leader.execute_as(step.session, &[], step.op.clone());
             prop_assert_eq!(&response, &model.execute(zxid, time, step.session, &step.op), "{:?}", step);
             prop_assert_eq!(sorted(&leader.tree), model.paths());
@@ -143,7 +145,8 @@ proptest! {
 
     #[test]
     fn pipelined_prepare_matches_serial_prepare(history in history(), batches in prop::collection::vec(1..12_usize, 64)) {
-        let (mut serial, mut pipelined) = (leader(), leader());
+        let mut serial = leader();
+        let mut pipelined = leader();
         for step in &history {
             let _outcome = serial.execute_as(step.session, &[], step.op.clone());
         }
@@ -203,7 +206,8 @@ proptest! {
         let mut history = history.into_iter();
         execute_all(&mut leader, history.by_ref().take(prefix_len));
         let expected = crate::support::snapshot(&mut leader.tree, 1_000).concat();
-        let (during, after) = (leader.tree.detached_snapshot(1), leader.tree.detached_snapshot(100));
+        let during = leader.tree.detached_snapshot(1);
+        let after = leader.tree.detached_snapshot(100);
         let during = std::thread::spawn(|| during.collect::<Vec<_>>());
         execute_all(&mut leader, history);
         prop_assert_eq!(&during.join().unwrap().concat(), &expected);

@@ -42,7 +42,8 @@ fn benchmark_large_tree() {
     println!("{NODES} nodes of 256 bytes: {} MiB", (rss_kib() - before) / 1024);
 
     let mut rng = Rng::new(1);
-    let (mut prepare_time, mut apply_time) = (Duration::ZERO, Duration::ZERO);
+    let mut prepare_time = Duration::ZERO;
+    let mut apply_time = Duration::ZERO;
     for _ in 0..ROUNDS / 1_000 {
         let requests: Vec<_> = (0..1_000)
             .map(|_| {
@@ -86,7 +87,9 @@ fn benchmark_large_tree() {
     let start = Instant::now();
     let mut cursor = leader.tree.begin_snapshot();
     println!("snapshot: started in {:?}", start.elapsed());
-    let (mut longest, mut bytes, mut chunks) = (Duration::ZERO, 0, Vec::new());
+    let mut longest = Duration::ZERO;
+    let mut bytes = 0;
+    let mut chunks = Vec::new();
     let start = Instant::now();
     loop {
         let chunk_start = Instant::now();

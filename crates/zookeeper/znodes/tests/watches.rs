@@ -23,7 +23,8 @@ impl Harness {
         self.leader.events.clear();
         let ids = [id("super", "")];
         self.leader.execute_as(crate::support::SESSION, &ids, op).unwrap();
-        let (events, settings) = (core::mem::take(&mut self.leader.events), self.leader.tree.settings());
+        let events = core::mem::take(&mut self.leader.events);
+        let settings = self.leader.tree.settings();
         let mut notifications = Vec::new();
         for event in &events {
             let fired = self.watches.fire(event, |_, _, acl| settings.allows(acl, Permissions::READ, &self.ids));

@@ -16,7 +16,8 @@ fn leader() -> Leader {
 fn second_reconfig_is_rejected_while_first_is_only_prepared() {
     let mut leader = Leader::new(Settings { skip_acl: true, ..Settings::default() });
     let reconfig = |leader: &mut Leader, version| {
-        let (config, synced) = (bytes::Bytes::new(), [ME].into());
+        let config = bytes::Bytes::new();
+        let synced = [ME].into();
         let change = |_: &_, _: &_, _| Ok("a list".to_owned());
         leader.tree.set_ensemble_state(Some(znodes::EnsembleState {
             config,
@@ -52,7 +53,8 @@ fn initial_tree_matches_java() {
 fn created_node_stat_matches_transaction() {
     let mut leader = leader();
     let response = leader.execute(create("/a", "data"));
-    let (zxid, time) = (0x1_0000_0002, 1_700_000_000_000);
+    let zxid = 0x1_0000_0002;
+    let time = 1_700_000_000_000;
     let stat = Stat { czxid: zxid, mzxid: zxid, pzxid: zxid, ctime: time, mtime: time, data_length: 4, ..Stat::default() };
     assert_eq!(response, Ok(OpResponse::Created { path: "/a".into(), stat }));
     assert_eq!(leader.stat("/a"), stat);

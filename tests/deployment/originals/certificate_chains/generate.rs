@@ -85,7 +85,8 @@ impl Link {
     fn sign(&self, pki: &Pki, issuer: Option<&Link>) -> String {
         let name = &self.name;
         let signer = issuer.map_or(format!("-key {name}.key"), |issuer| format!("-CA {0}.crt -CAkey {0}.key", issuer.name));
-        let (days, options) = (self.option("days:").unwrap_or("30"), self.option("sign:").unwrap_or("").replace(',', " "));
+        let days = self.option("days:").unwrap_or("30");
+        let options = self.option("sign:").unwrap_or("").replace(',', " ");
         fs::write(pki.path("extensions"), self.extensions()).unwrap();
         let extensions = if self.has("v1") { "" } else { "-extfile extensions" };
         run(pki, &format!("x509 -req -in csr {signer} -days {days} {options} {extensions} -out {name}.crt"));

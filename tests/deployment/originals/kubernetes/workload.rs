@@ -46,7 +46,8 @@ fn lists_are_complete(api: &Client) {
             scope.spawn(move || (first..OBJECTS).step_by(8).for_each(|n| drop(api.create(MAPS, &config_map("bulk", n)))));
         }
     });
-    let (mut listed, mut token) = (Vec::new(), Some(String::new()));
+    let mut listed = Vec::new();
+    let mut token = Some(String::new());
     while let Some(next) = token {
         let page = api.get(&format!("{}&limit=70&continue={next}", select("bulk"))).json();
         listed.extend(names(&page));
@@ -125,7 +126,8 @@ fn watch_survives_leader_failure(api: &Client, members: &mut [Node], group: &str
 /// A restore must make the API server discard its cache.
 fn restore_rewinds_running_api_server(api: &Client, members: &mut [Node]) {
     let saved = api.get(MAPS).json()["items"].take();
-    let (backup, pki) = (members[1].path("/backup.db").display().to_string(), "/etc/kubernetes/pki/etcd");
+    let backup = members[1].path("/backup.db").display().to_string();
+    let pki = "/etc/kubernetes/pki/etcd";
     members[1].quorate(&format!(
         "snapshot save {backup} --endpoints=https://127.0.0.1:2379 --cacert={pki}/ca.crt --cert={pki}/server.crt \
          --key={pki}/server.key"

@@ -37,7 +37,8 @@ pub fn compare(go: &Side, ours: &Side, diffs: &mut Differences) {
             transcript
         })
     };
-    let (expected, got) = (record(go), record(ours));
+    let expected = record(go);
+    let got = record(ours);
     for ((label, expected), (_, got)) in expected.iter().zip(&got) {
         diffs.compare(&format!("gRPC: {label}"), expected, got);
     }
@@ -215,7 +216,9 @@ async fn alarms(leader: Channel) -> Transcript {
     // Use a nonexistent member id, so that no member's quota check clears the alarm.
     let alarm =
         |action: AlarmAction, alarm: AlarmType| AlarmRequest { action: action.into(), member_id: 12, alarm: alarm.into() };
-    let (get, on, off) = (AlarmAction::Get, AlarmAction::Activate, AlarmAction::Deactivate);
+    let get = AlarmAction::Get;
+    let on = AlarmAction::Activate;
+    let off = AlarmAction::Deactivate;
     let none = AlarmType::None;
     for kind in [AlarmType::Nospace, AlarmType::Corrupt] {
         for (action, kind) in [(get, none), (on, kind), (on, kind), (get, none), (get, kind)] {

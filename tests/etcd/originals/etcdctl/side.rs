@@ -154,7 +154,8 @@ impl Differences {
         self.compared += 1;
         if expected != got {
             // Omit context: the summary of a test run repeats only the start of a panic, and stops at a blank line.
-            let (expected, got) = (expected.to_string(), got.to_string());
+            let expected = expected.to_string();
+            let got = got.to_string();
             let diff = TextDiff::from_lines(&expected, &got).unified_diff().context_radius(0).to_string();
             writeln!(self.report, "=== etcdctl {} {label} (- Go etcd, + Quorate)\n{diff}", self.version)
                 .expect("write to String");

@@ -89,7 +89,8 @@ impl Stream {
         let status = self.child.wait().expect("wait for etcdctl");
         let mut output = self.readers.drain(..).map(|reader| reader.join().expect("join reader thread"));
         let mut text = || String::from_utf8_lossy(&output.next().expect("one reader per pipe")).into_owned();
-        let (stdout, mut stderr) = (text(), text());
+        let stdout = text();
+        let mut stderr = text();
         if !normal_exit {
             // Whether the signal interrupted a request depends on timing.
             stderr = stderr.lines().filter(|line| !line.contains("context canceled")).map(|line| format!("{line}\n")).collect();

@@ -52,7 +52,8 @@ fn join(nodes: &mut Nodes, node: u8) {
 }
 
 fn start_pod(nodes: &mut Nodes, node: u8) {
-    let (cluster, state) = (initial_cluster(node), if node == 1 { "" } else { "--initial-cluster-state=existing" });
+    let cluster = initial_cluster(node);
+    let state = if node == 1 { "" } else { "--initial-cluster-state=existing" };
     let script = format!(
         "mkdir -p -m 700 $DATA; exec etcd --name=$NAME --data-dir=$DATA {TLS_FLAGS} --initial-cluster={cluster} {state} \
          --listen-client-urls=https://127.0.0.1:2379,https://$IP:2379 --advertise-client-urls=https://$IP:2379 \

@@ -194,7 +194,8 @@ pub fn serve_streams(url: &str, cluster: u64, view: &ClusterView, duration: Dura
     listener.set_nonblocking(true).expect("set nonblocking");
     let bodies = streams(view);
     let deadline = Instant::now() + duration;
-    let (mut served, mut held) = (0, Vec::new());
+    let mut served = 0;
+    let mut held = Vec::new();
     while Instant::now() < deadline {
         let Ok((mut socket, _)) = listener.accept() else {
             std::thread::sleep(Duration::from_millis(1));

@@ -265,7 +265,9 @@ struct Workload {
 
 impl Workload {
     fn start(urls: Vec<String>) -> Workload {
-        let (acknowledged, paused, stop) = (Arc::default(), Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
+        let acknowledged = Arc::default();
+        let paused = Arc::<AtomicBool>::default();
+        let stop = Arc::<AtomicBool>::default();
         let shared = (Arc::clone(&acknowledged), paused.clone(), stop.clone());
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");

@@ -186,7 +186,9 @@ fn notifications(log: &Log) -> WatchHistory {
             response: revision as u32,
         })
         .collect();
-    let (puts, deletes, before) = (true, true, true);
+    let puts = true;
+    let deletes = true;
+    let before = true;
     WatchHistory {
         name: "forged".into(),
         to: 100,
@@ -263,7 +265,8 @@ fn detects_missing_previous_value() {
     let log = valid_history().check().expect("history is valid");
     let mut history = notifications(&log);
     let Notification::Event { previous: before, at, .. } = &mut history.notifications[1] else { panic!("expected a put event") };
-    (*before, *at) = (None, 10);
+    *before = None;
+    *at = 10;
     let violation = watches::check(&log, &history, &[]).expect_err("no compaction happened");
     assert!(violation.contains("before 3"), "{violation}");
     watches::check(&log, &history, &[(9, 2)]).expect_err("compaction does not reach the event");

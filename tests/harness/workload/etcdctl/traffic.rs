@@ -22,20 +22,25 @@ pub struct Traffic {
 impl Traffic {
     /// Writes new keys under `prefix`.
     pub fn start(etcdctl: &Etcdctl, prefix: &str) -> Traffic {
-        let (epoch, (sender, completed)) = (Instant::now(), mpsc::channel());
+        let epoch = Instant::now();
+        let (sender, completed) = mpsc::channel();
         let stops = [true, false].map(|is_writer| {
-            let (etcdctl, prefix, sender, (stop, stopped)) =
-                (etcdctl.clone(), prefix.to_owned(), sender.clone(), mpsc::channel());
+            let etcdctl = etcdctl.clone();
+            let prefix = prefix.to_owned();
+            let sender = sender.clone();
+            let (stop, stopped) = mpsc::channel();
             let is_running = move |_: &usize| stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout);
             thread::spawn(move || {
                 for number in (0..).take_while(is_running) {
-                    let (key, start) = (is_writer.then(|| format!("{prefix}{number}")), microseconds(epoch));
+                    let key = is_writer.then(|| format!("{prefix}{number}"));
+                    let start = microseconds(epoch);
                     let output = match &key {
                         Some(key) => etcdctl.try_run(None, &["put", key, "value", "-w=json"]),
                         None => etcdctl.try_run(Some(number % 3), &["get", "none", "-w=json"]),
                     };
                     if let Some(output) = output {
-                        let (client, end) = (usize::from(is_writer), microseconds(epoch));
+                        let client = usize::from(is_writer);
+                        let end = microseconds(epoch);
                         let _ =
                             sender.send((Operation { client, is_write: is_writer, start, end, version: revision(&output) }, key));
                     }
@@ -52,7 +57,8 @@ impl Traffic {
 
     /// Waits for a write that starts after this call, and returns its key.
     pub fn wait_for_write(&mut self) -> String {
-        let (now, mut key) = (self.now(), None);
+        let now = self.now();
+        let mut key = None;
         wait("a write", || {
             self.operations.extend(self.completed.try_iter());
             key = self.operations.iter().filter(|(operation, _)| operation.start > now).find_map(|(_, key)| key.clone());

@@ -68,7 +68,8 @@ fn random_call(rng: &mut Rng, context: &Context, mod_revisions: &HashMap<Key, i6
         let keys = if rng.one_in(1, 2) { 10 } else { KEYS };
         rng.below(u64::from(keys)) as Key
     };
-    let (first, second) = (key(), key());
+    let first = key();
+    let second = key();
     let put = |key: Key| Step::Put { key, value: context.next_value(), lease: 0 };
     let single = |key: Key| Step::Range { from: key, to: key + 1 };
     match rng.below(100) {

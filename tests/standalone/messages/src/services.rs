@@ -53,7 +53,9 @@ fn client(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     )?;
     for method in &service.methods {
         let path = format!("/{}.{}/{}", service.package, service.proto_name, method.proto_name);
-        let (rust, input, output) = (&method.name, local(&method.input_type), local(&method.output_type));
+        let rust = &method.name;
+        let input = local(&method.input_type);
+        let output = local(&method.output_type);
         let (request, output) = match kind(method) {
             "unary" => (format!("IntoRequest<{input}>"), output),
             "server_streaming" => (format!("IntoRequest<{input}>"), format!("Streaming<{output}>")),
@@ -85,7 +87,9 @@ fn server(service: &Service, module: &str, text: &mut String) -> std::fmt::Resul
     pub trait {name}: Send + Sync + 'static {{"
     )?;
     for method in &service.methods {
-        let (rust, input, output) = (&method.name, local(&method.input_type), local(&method.output_type));
+        let rust = &method.name;
+        let input = local(&method.input_type);
+        let output = local(&method.output_type);
         let (input, output) = match kind(method) {
             "unary" => (input, output),
             "server_streaming" => (input, format!("BoxStream<{output}>")),

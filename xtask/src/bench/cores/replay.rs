@@ -37,7 +37,8 @@ pub(super) struct ReplayedConnection {
 
 /// Replays reads on all connections for `duration`. Returns the number of responses.
 pub(super) fn replay(connections: &mut [ReplayedConnection], duration: Duration) -> Result<usize> {
-    let (started, mut responses) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut responses = 0;
     connections.iter_mut().try_for_each(ReplayedConnection::send)?;
     loop {
         let is_running = started.elapsed() < duration;
@@ -59,7 +60,9 @@ pub(super) fn replay(connections: &mut [ReplayedConnection], duration: Duration)
 impl ReplayedConnection {
     /// Creates the data to be read under `name` and encodes the reads.
     pub(super) fn open(product: Product, socket: Box<dyn Socket>, name: &str) -> Result<ReplayedConnection> {
-        let (requests, stream_id_offsets, received) = (Vec::new(), Vec::new(), vec![0; 256 << 10]);
+        let requests = Vec::new();
+        let stream_id_offsets = Vec::new();
+        let received = vec![0; 256 << 10];
         let mut connection =
             ReplayedConnection { product, socket, requests, stream_id_offsets, last_stream_id: 1, received, filled: 0 };
         match product {
@@ -73,7 +76,8 @@ impl ReplayedConnection {
         // Headers are sent once and then referenced by HPACK table index, as Go's client does (RFC 7541 §6).
         let indexed_literal = |name: &str, value: &str| [&[0x40][..], &with_u8_length(name), &with_u8_length(value)].concat();
         let [put, range] = ["Put", "Range"].map(|method| indexed_literal(":path", &format!("/etcdserverpb.KV/{method}")));
-        let (post, content_type) = ([0x83, 0x86], indexed_literal("content-type", "application/grpc"));
+        let post = [0x83, 0x86];
+        let content_type = indexed_literal("content-type", "application/grpc");
         let key = |number: usize| [&[0x0a][..], &with_u8_length(&format!("{name}/{number:010}"))].concat();
         // A 2 GB flow-control window is enough for a whole run.
         let window = frame(WINDOW_UPDATE, 0, &2_000_000_000_u32.to_be_bytes());
@@ -98,7 +102,8 @@ impl ReplayedConnection {
     }
 
     fn prepare_zookeeper(&mut self, name: &str) -> Result<()> {
-        let (path, int) = (with_u32_length(format!("/{name}").as_bytes()), u32::to_be_bytes);
+        let path = with_u32_length(format!("/{name}").as_bytes());
+        let int = u32::to_be_bytes;
         // Version, last zxid, timeout, session, password.
         self.requests = with_u32_length(&[&[0; 12][..], &int(30_000), &[0; 8], &with_u32_length(&[0; 16])].concat());
         self.send_once(1)?;
@@ -119,11 +124,13 @@ impl ReplayedConnection {
 
     // This and `receive` are on the hot path of an unoptimized crate, so they use plain indexing.
     fn send(&mut self) -> Result<()> {
-        let (requests, offsets) = (&mut self.requests[..], &self.stream_id_offsets[..]);
+        let requests = &mut self.requests[..];
+        let offsets = &self.stream_id_offsets[..];
         let mut call = 0;
         while call < offsets.len() {
             self.last_stream_id += 2;
-            let ([head, data], id) = (offsets[call], self.last_stream_id.to_be_bytes());
+            let [head, data] = offsets[call];
+            let id = self.last_stream_id.to_be_bytes();
             [requests[head], requests[head + 1], requests[head + 2], requests[head + 3]] = id;
             [requests[data], requests[data + 1], requests[data + 2], requests[data + 3]] = id;
             call += 1;
@@ -133,14 +140,16 @@ impl ReplayedConnection {
 
     /// Waits for `missing` responses. Returns how many were long enough to contain the value.
     fn receive(&mut self, mut missing: usize) -> Result<usize> {
-        let (is_etcd, mut with_value) = (self.product == Product::Etcd, 0);
+        let is_etcd = self.product == Product::Etcd;
+        let mut with_value = 0;
         let head = if is_etcd { FRAME_HEADER_BYTES } else { 4 };
         while missing > 0 {
             match self.socket.read(&mut self.received[self.filled..])? {
                 0 => return Err(Error::other("the server closed the connection")),
                 count => self.filled += count,
             }
-            let (bytes, mut offset) = (&self.received[..self.filled], 0);
+            let bytes = &self.received[..self.filled];
+            let mut offset = 0;
             while offset + head <= bytes.len() {
                 // The length field is three bytes in HTTP/2 and four in ZooKeeper, but all lengths here are below 64 KiB.
                 let low = if is_etcd { offset + 2 } else { offset + 3 };

@@ -124,7 +124,8 @@ fn timelines_with(catalog: &Catalog, point: u64) -> Vec<u64> {
         let restorable = run.range().into_iter().flat_map(|range| [range.first, range.last]);
         for moment in restorable.chain([run.segments[0].end, run.last().end]) {
             let (first, last) = spans.entry(run.timeline).or_insert((moment.point, moment.point));
-            (*first, *last) = (moment.point.min(*first), moment.point.max(*last));
+            *first = moment.point.min(*first);
+            *last = moment.point.max(*last);
         }
     }
     spans.into_iter().filter(|(_, (first, last))| (*first..=*last).contains(&point)).map(|(timeline, _)| timeline).collect()

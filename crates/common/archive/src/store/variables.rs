@@ -18,7 +18,8 @@ impl Variables {
     ) -> Result<Variables, ConfigError> {
         let mut variables = Variables(BTreeMap::new());
         for (name, value) in environment {
-            let (name, value): (OsString, OsString) = (name.into(), value.into());
+            let name: OsString = name.into();
+            let value: OsString = value.into();
             let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
             let value = value.to_str().ok_or_else(|| ConfigError::NotUtf8 { name: name.to_owned() })?.trim();
             // An empty address stays, as an invalid one. Its default would send the data to another server.

@@ -112,7 +112,8 @@ impl World {
         manifest.apply_notes(&listing);
         manifest.shorten_retention(manifest.pending_retention_ms().unwrap_or(u64::MAX));
 
-        let (garbage, retention_ms) = (manifest.garbage(&listing), manifest.retention_ms());
+        let garbage = manifest.garbage(&listing);
+        let retention_ms = manifest.retention_ms();
         self.store.delete(&garbage);
         self.oracle.shorten_retention(retention_ms);
     }

@@ -23,7 +23,8 @@ pub fn isolate(mut unshare: Command) -> Command {
 /// Creates a host whose `eth0` is connected to the new device `link` in this process's namespace. `options` apply to `eth0`, and
 /// `commands` are lines for [`ip`] that run on the host.
 pub fn add_host(dir: &Path, name: &str, link: &str, options: &str, commands: &str) -> Result<()> {
-    let (namespace, pid) = (path(dir, name), std::process::id());
+    let namespace = path(dir, name);
+    let pid = std::process::id();
     overwrite(&namespace, "")?;
     let commands =
         format!("link add eth0 {options} type veth peer name {link} netns {pid}\nlink set lo up\nlink set eth0 up\n{commands}");

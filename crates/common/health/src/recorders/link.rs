@@ -61,7 +61,8 @@ impl LinkRecorder {
 
     /// Returns all facts except `acknowledged`.
     pub fn facts(&self, peer: String, is_up: bool) -> LinkFacts {
-        let (mut link, now) = (lock(&self.0), Instant::now());
+        let mut link = lock(&self.0);
+        let now = Instant::now();
         link.sample(now, SAMPLE_INTERVAL_MIN, tcp::statistics);
         LinkFacts { peer, is_up, ..link.facts(now) }
     }
@@ -110,7 +111,8 @@ mod tests {
 
     #[test]
     fn loss_is_corrected_by_later_samples_and_expires() {
-        let (address, start) = (SocketAddr::from(([127, 0, 0, 1], 1)), Instant::now());
+        let address = SocketAddr::from(([127, 0, 0, 1], 1));
+        let start = Instant::now();
         let mut link = Link { sockets: [(address, address, TcpStatistics::default())].into(), ..Link::default() };
         for (second, sent, lost, expected) in [(0, 100, 9, (100, 9)), (5, 150, 7, (150, 7)), (16, 200, 7, (100, 0))] {
             let now = start + Duration::from_secs(second);

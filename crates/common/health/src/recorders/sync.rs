@@ -75,7 +75,8 @@ mod tests {
 
     #[test]
     fn slow_syncs_show_at_once_and_expire_but_a_pending_one_stays() {
-        let (mut syncs, mut now) = (Syncs::default(), Instant::now());
+        let mut syncs = Syncs::default();
+        let mut now = Instant::now();
         for millis in [900].into_iter().chain([1; 1000]).chain([200; 5]) {
             syncs.pending_since = Some(now);
             now += Duration::from_millis(millis);

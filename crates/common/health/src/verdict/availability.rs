@@ -68,7 +68,8 @@ impl Judgement<'_> {
         let may_vote = |member: &Member| !matches!(self.state(member), MemberState::Down | MemberState::Stalled);
         if !cluster.is_partial && failures_to_lose(&cluster.members, may_vote) == 0 {
             let voters = cluster.members.iter().filter(|member| member.is_voter);
-            let (available, all) = (voters.clone().filter(|voter| may_vote(voter)).count(), voters.count());
+            let available = voters.clone().filter(|voter| may_vote(voter)).count();
+            let all = voters.count();
             let text = format!("no quorum with {available} of {all} voters, so writes fail{mode}");
             self.report(Kind::NoQuorum, Severity::Critical, &[], text);
         } else if self.leader.is_none() && !self.may_hide_leader() {
@@ -172,8 +173,8 @@ impl Judgement<'_> {
     }
 
     pub(super) fn lag(&self, member: &Member) -> Option<u64> {
-        let (latest, position) =
-            (same_history(self.cluster).filter_map(|(_, facts)| facts.applied).max()?, self.position(member)?);
+        let latest = same_history(self.cluster).filter_map(|(_, facts)| facts.applied).max()?;
+        let position = self.position(member)?;
         let is_comparable = self.cluster.product == Product::Etcd || latest >> 32 == position >> 32;
         (is_comparable && self.state(member) != MemberState::Diverged).then(|| latest.saturating_sub(position))
     }

@@ -81,7 +81,8 @@ impl Judgement<'_> {
             let links: Vec<_> = faulty.extract_if(.., |(ends, _)| ends.contains(&suspect)).collect();
             let peers: Vec<_> =
                 links.iter().flat_map(|(ends, _)| *ends).filter(|end| *end != suspect).map(|end| running[end]).collect();
-            let (suspect, worst) = (running[suspect], links.iter().map(|(_, value)| *value).max().unwrap_or(0));
+            let suspect = running[suspect];
+            let worst = links.iter().map(|(_, value)| *value).max().unwrap_or(0);
             let (ends, members) = match peers[..] {
                 [peer] => (format!("between {}", self.names(&[suspect, peer])), vec![suspect, peer]),
                 _ => (format!("from {} to {}", self.name(suspect), self.names(&peers)), vec![suspect]),

@@ -63,7 +63,8 @@ impl Judgement<'_> {
             );
         }
         let sizes = reports(cluster).filter_map(|(member, facts)| {
-            let (used, quota) = (facts.size_bytes?, facts.quota_bytes?);
+            let used = facts.size_bytes?;
+            let quota = facts.quota_bytes?;
             let percent = percent(used, quota);
             Some((
                 percent,
@@ -134,7 +135,8 @@ impl Judgement<'_> {
             |noun, share: &Share| share.name.as_ref().map_or_else(|| format!("one {noun}"), |name| format!("{noun} {name}"));
         let prefixes = reports(cluster).filter_map(|(_, facts)| facts.largest_prefix.as_ref());
         if let Some(share) = prefixes.max_by_key(|share| (share.name.is_some(), share.amount)) {
-            let (prefix, percent) = (subject("prefix", share), percent(share.amount, share.total));
+            let prefix = subject("prefix", share);
+            let percent = percent(share.amount, share.total);
             let mut text = format!("{prefix} takes {percent}% of the space ({})", size(share.amount));
             if share.history_bytes > share.amount / 2 {
                 text += &format!("; {} of that is history, which only a compaction frees", size(share.history_bytes));
@@ -142,7 +144,8 @@ impl Judgement<'_> {
             self.report(Kind::HugePrefix, Notice, &[], text);
         }
         for (member, share) in reports(cluster).filter_map(|(member, facts)| Some((member, facts.busiest_client.as_ref()?))) {
-            let (client, percent) = (subject("client", share), percent(share.amount, share.total));
+            let client = subject("client", share);
+            let percent = percent(share.amount, share.total);
             let text = if share.is_bytes {
                 format!(
                     "{client} causes {percent}% of the client traffic of {} ({} per second)",

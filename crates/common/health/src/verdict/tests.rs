@@ -31,7 +31,8 @@ fn change_links_to(cluster: &mut ClusterFacts, id: usize, change: fn(&mut LinkFa
 }
 
 fn kill(cluster: &mut ClusterFacts, id: usize) {
-    (cluster.members[id].facts, cluster.members[id].contact) = (None, Contact::Failed);
+    cluster.members[id].facts = None;
+    cluster.members[id].contact = Contact::Failed;
     change_links_to(cluster, id, |link| (link.is_up, link.lost_packets) = (false, 50));
 }
 
@@ -44,8 +45,10 @@ fn outcome(cluster: &ClusterFacts) -> (Vec<Kind>, Option<usize>, u8) {
 fn diverged_member_is_no_measure_of_lag() {
     let mut cluster = cluster(3);
     let diverged = facts(&mut cluster, 2);
-    (diverged.has_diverged, diverged.leader) = (true, None);
-    (diverged.applied, diverged.committed_earlier) = (Some(9_000), Some(9_000));
+    diverged.has_diverged = true;
+    diverged.leader = None;
+    diverged.applied = Some(9_000);
+    diverged.committed_earlier = Some(9_000);
     assert_eq!(outcome(&cluster), (vec![Kind::HistoryDiverged], Some(0), 2));
 
     let members: Vec<_> = judge(&cluster).members.into_iter().map(|member| (member.state, member.lag)).collect();

@@ -87,7 +87,8 @@ impl World {
         for &node in nodes {
             self.check(node / SIZE == site, "clusters mix: a server has a foreign write");
             let volume = &mut self.nodes[node].volume;
-            (volume.log, volume.is_catching_up) = (log.clone(), false);
+            volume.log = log.clone();
+            volume.is_catching_up = false;
         }
     }
 }

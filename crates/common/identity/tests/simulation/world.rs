@@ -126,7 +126,8 @@ impl World {
     }
 
     pub fn stop(&mut self, node: usize) {
-        (self.nodes[node].process, self.nodes[node].links) = (None, [None; SIZE]);
+        self.nodes[node].process = None;
+        self.nodes[node].links = [None; SIZE];
         self.nodes
             .iter_mut()
             .flat_map(|other| &mut other.links)

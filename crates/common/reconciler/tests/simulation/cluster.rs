@@ -71,7 +71,8 @@ impl World {
         let slot = &mut self.slots[usize::from(ordinal)];
         if leader.is_some() && seat.is_none() && self.joining == Joining::AsLearner {
             // etcd's peers report the removal, and the pod sets its data aside.
-            (slot.data, slot.process) = (None, None);
+            slot.data = None;
+            slot.process = None;
             return;
         }
         if leader.is_some() {
@@ -86,7 +87,8 @@ impl World {
         if leads {
             self.run_server(ordinal);
         }
-        let (data, server) = (self.running(ordinal)?, self.slots[usize::from(ordinal)].process.as_ref()?.server?);
+        let data = self.running(ordinal)?;
+        let server = self.slots[usize::from(ordinal)].process.as_ref()?.server?;
         let describe = |seat: &Seat| Member {
             id: seat.id,
             host: self.names.host(seat.ordinal),
@@ -154,10 +156,13 @@ impl World {
             self.take_snapshots();
         }
 
-        (self.histories[history].seats, self.histories[history].version) = (seats.to_vec(), version);
+        self.histories[history].seats = seats.to_vec();
+        self.histories[history].version = version;
         for ordinal in present {
             let data = self.slots[usize::from(ordinal)].data.as_mut().unwrap();
-            (data.known_seats, data.known_version, data.is_rolled_back) = (seats.to_vec(), version, false);
+            data.known_seats = seats.to_vec();
+            data.known_version = version;
+            data.is_rolled_back = false;
         }
     }
 

@@ -101,7 +101,9 @@ impl World {
     }
 
     fn start(&mut self, ordinal: u8, start: Start) {
-        let (index, serial, is_etcd) = (usize::from(ordinal), self.rng.next_u64(), self.joining == Joining::AsLearner);
+        let index = usize::from(ordinal);
+        let serial = self.rng.next_u64();
+        let is_etcd = self.joining == Joining::AsLearner;
         match start {
             Start::Resume => {}
             Start::Bootstrap(lineage) => {
@@ -135,7 +137,8 @@ impl World {
 
     /// Starts a history whose only member is this pod.
     pub fn found(&mut self, ordinal: u8, serial: u64, id: u64, lineage: Lineage) {
-        let (seats, history) = (vec![Seat { id, ordinal, is_voter: true, data: Some(serial) }], self.histories.len());
+        let seats = vec![Seat { id, ordinal, is_voter: true, data: Some(serial) }];
+        let history = self.histories.len();
         let abandoned = self
             .slot(ordinal)
             .data

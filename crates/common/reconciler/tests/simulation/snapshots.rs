@@ -23,7 +23,8 @@ impl World {
 
             self.replace_volume(ordinal);
             let slot = &mut self.slots[usize::from(ordinal)];
-            (slot.data, slot.marks) = (Some(data), marks);
+            slot.data = Some(data);
+            slot.marks = marks;
             self.has_restored = true;
         }
     }

@@ -188,7 +188,8 @@ impl World {
 
         self.recover(0);
         self.run_process(0);
-        (self.slots[0].dns, self.slots[0].is_paused) = (Dns::Missing, true);
+        self.slots[0].dns = Dns::Missing;
+        self.slots[0].is_paused = true;
         self.restore_snapshots(index);
         self.run_up_to(1_000);
 
@@ -326,14 +327,18 @@ impl World {
 
     fn heal(&mut self, ordinal: u8) {
         let slot = &mut self.slots[usize::from(ordinal)];
-        (slot.dns, slot.is_paused, slot.is_partitioned) = (Dns::Current, false, false);
+        slot.dns = Dns::Current;
+        slot.is_paused = false;
+        slot.is_partitioned = false;
         slot.stuck = None;
     }
 
     /// A new pod mounts the current ConfigMaps.
     pub fn replace_volume(&mut self, ordinal: u8) {
         let slot = &mut self.slots[usize::from(ordinal)];
-        (slot.data, slot.process, slot.sizes) = (None, None, self.sizes);
+        slot.data = None;
+        slot.process = None;
+        slot.sizes = self.sizes;
         slot.endpoint_until = Duration::ZERO;
     }
 
@@ -375,8 +380,10 @@ impl World {
         self.events.push(if parent.parent.is_some() { "second recovery" } else { "recover" });
         self.trace.push(format!("pod {ordinal}: recovered"));
         let slot = &mut self.slots[usize::from(ordinal)];
-        let (id, serial) = (slot.data.as_ref().unwrap().id, self.rng.next_u64());
-        (slot.process, slot.marks) = (None, Marks::default());
+        let id = slot.data.as_ref().unwrap().id;
+        let serial = self.rng.next_u64();
+        slot.process = None;
+        slot.marks = Marks::default();
         self.found(ordinal, serial, id, parent.recovered_as(serial));
     }
 

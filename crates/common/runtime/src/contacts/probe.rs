@@ -99,7 +99,8 @@ mod tests {
 
     #[tokio::test]
     async fn proxy_without_backend_is_distinguished_from_paused_process() {
-        let (paused, proxy) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap());
+        let paused = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let close_connections = async {
             for _ in 0..ATTEMPTS {
                 drop(proxy.accept().await);

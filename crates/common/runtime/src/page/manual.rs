@@ -22,7 +22,8 @@ pub(super) fn html() -> String {
 
 fn render(markdown: &str) -> String {
     let mut parser = TextMergeStream::new(Parser::new_ext(markdown, Options::ENABLE_TABLES)).peekable();
-    let (mut events, mut other_page) = (Vec::new(), None);
+    let mut events = Vec::new();
+    let mut other_page = None;
     while let Some(mut event) = parser.next() {
         if let (Event::Start(Tag::Heading { id, .. }), Some(Event::Text(title))) = (&mut event, parser.peek()) {
             *id = Some(title.to_lowercase().replace(' ', "-").into());

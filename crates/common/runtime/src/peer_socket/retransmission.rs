@@ -26,7 +26,8 @@ pub(super) fn shorten_timeouts(socket: &impl AsFd) {
 /// Returns whether the kernel supports the option.
 #[expect(unsafe_code, reason = "rustix and socket2 have no functions for the RTO options")]
 fn set(socket: &impl AsFd, option: c_int, value: c_int) -> bool {
-    let (descriptor, length) = (socket.as_fd().as_raw_fd(), size_of::<c_int>() as socklen_t);
+    let descriptor = socket.as_fd().as_raw_fd();
+    let length = size_of::<c_int>() as socklen_t;
     // SAFETY: the descriptor is borrowed, and the kernel only reads `length` bytes of `value` during the call.
     unsafe { libc::setsockopt(descriptor, IPPROTO_TCP, option, (&raw const value).cast(), length) == 0 }
 }

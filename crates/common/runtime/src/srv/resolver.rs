@@ -13,12 +13,14 @@ type Search = unsafe extern "C" fn(name: *const c_char, class: c_int, kind: c_in
 
 /// Returns the DNS response with the SRV records of `name`. Blocks.
 pub(super) fn search_srv(name: &str) -> Result<Vec<u8>> {
-    let (search, name) = (load()?, CString::new(name)?);
+    let search = load()?;
+    let name = CString::new(name)?;
     let mut response = vec![0; RESPONSE_BYTES_MAX.into()];
     // SAFETY: the name is NUL-terminated, the buffer has the given size, and the resolver's state is thread-local.
     let length = unsafe { search(name.as_ptr(), CLASS_IN, TYPE_SRV, response.as_mut_ptr(), RESPONSE_BYTES_MAX.into()) };
     // After a failure, the buffer holds the last response, if there was one (RFC 1035 §4.1.1).
-    let (has_response, code) = (response[2] & 0x80 != 0, response[3] & 0x0f);
+    let has_response = response[2] & 0x80 != 0;
+    let code = response[3] & 0x0f;
     let length = usize::try_from(length).map_err(|_| match code {
         0 | 3 if has_response => Error::other(NOT_FOUND),
         _ => Error::other("the name is invalid, or no name server in /etc/resolv.conf could answer"),

@@ -75,7 +75,8 @@ impl DiskFile for ReadOnlyFile {
             Err(error) if is_unreadable(&error) => {}
             result => return result,
         }
-        let (mut at, end) = (offset, self.len()?.min(offset + buffer.len() as u64));
+        let mut at = offset;
+        let end = self.len()?.min(offset + buffer.len() as u64);
         while at < end {
             let next = end.min((at + 1).next_multiple_of(SECTOR));
             let sector = &mut buffer[(at - offset) as usize..(next - offset) as usize];

@@ -36,7 +36,8 @@ mod tests {
 
     #[test]
     fn removal_hands_over_the_file_and_never_waits_for_the_queue() {
-        let (dir, (closer, files)) = (tempfile::tempdir().unwrap(), sync_channel(1));
+        let dir = tempfile::tempdir().unwrap();
+        let (closer, files) = sync_channel(1);
         let path = dir.path().join("segment");
         for content in ["queued", "closed at once"] {
             fs::write(&path, content).unwrap();

@@ -355,7 +355,8 @@ mod tests {
     #[test]
     fn each_failure_releases_one_slice() {
         let dir = tempfile::tempdir().unwrap();
-        let (reserve, attempts) = (filled(dir.path()), Cell::new(0));
+        let reserve = filled(dir.path());
+        let attempts = Cell::new(0);
         reserve.retry(|| if attempts.replace(attempts.get() + 1) < 2 { always_full() } else { Ok(()) }).unwrap();
         assert_eq!(reserve.measure().unwrap().available_bytes, 14 << 16, "the reported free space does not count");
         assert_eq!(Reserve::open(dir.path()).state().slices.len(), 14);
@@ -366,7 +367,8 @@ mod tests {
     #[test]
     fn running_member_waits_and_leaves_slices_for_the_next_start() {
         let dir = tempfile::tempdir().unwrap();
-        let (reserve, (shortage, shortages)) = (filled(dir.path()), channel());
+        let reserve = filled(dir.path());
+        let (shortage, shortages) = channel();
         reserve.start(move || shortage.send(()).unwrap());
         std::thread::scope(|scope| {
             let writer = scope.spawn(|| reserve.retry(always_full));

@@ -108,7 +108,9 @@ impl Record {
     pub(super) fn encode(&self) -> String {
         let Record { number, unix_seconds, state, damage } = self;
         let detail: String = escape_controls(&damage.detail, &[]).chars().take(DETAIL_CHARS_MAX).collect();
-        let (state, component, file) = (state.name(), damage.component.name(), escape_controls(&damage.file, &[]));
+        let state = state.name();
+        let component = damage.component.name();
+        let file = escape_controls(&damage.file, &[]);
         let fields = format!("{number}\t{unix_seconds}\t{state}\t{component}\t{file}\t{detail}");
         format!("{:08x}\t{fields}\n", crc32c::crc32c(fields.as_bytes()))
     }

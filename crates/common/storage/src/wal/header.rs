@@ -117,10 +117,15 @@ impl Header {
         let mut identity = Identity([0; 16]);
         rest.copy_to_slice(&mut identity.0);
         let mut number = || rest.get_u64_le();
-        let (segment, first, synced) = (number(), number(), number());
+        let segment = number();
+        let first = number();
+        let synced = number();
         let base = Position { epoch: number(), index: number() };
-        let (epoch, current, committed) = (number(), number(), number());
-        let (vote, flags) = (number(), number());
+        let epoch = number();
+        let current = number();
+        let committed = number();
+        let vote = number();
+        let flags = number();
         let vote = (flags & VOTED != 0).then_some(NodeId(vote));
         let hard_state = HardState { epoch, current, vote, committed };
         let lost = (format == FORMAT).then(|| Position { epoch: number(), index: number() });

@@ -72,7 +72,8 @@ impl RecordHeader {
         if bytes.len() < RECORD_HEADER {
             return None;
         }
-        let (checksum, length) = (bytes.get_u32_le(), bytes.get_u32_le());
+        let checksum = bytes.get_u32_le();
+        let length = bytes.get_u32_le();
         Some(RecordHeader { checksum, length, number: bytes.get_u64_le(), synced: bytes.get_u64_le() })
     }
 
@@ -147,7 +148,8 @@ pub(super) fn encode_mark(context: RecordContext) -> Vec<u8> {
 }
 
 fn frame(out: &mut GatherBuffer, context: RecordContext, payload: impl FnOnce(&mut GatherBuffer)) {
-    let (start, before) = (out.owned_mut().len(), out.written());
+    let start = out.owned_mut().len();
+    let before = out.written();
     let buffer = out.owned_mut();
     buffer.put_bytes(0, 8);
     buffer.put_u64_le(context.number);
@@ -197,8 +199,10 @@ impl<'a> Payload<'a> {
         let flags = bytes.try_get_u8().ok()?;
         let mut payload = Payload { hard_state: None, append: None };
         if flags & HARD_STATE != 0 {
-            let (epoch, current) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
-            let (committed, vote) = (bytes.try_get_u64_le().ok()?, bytes.try_get_u64_le().ok()?);
+            let epoch = bytes.try_get_u64_le().ok()?;
+            let current = bytes.try_get_u64_le().ok()?;
+            let committed = bytes.try_get_u64_le().ok()?;
+            let vote = bytes.try_get_u64_le().ok()?;
             let vote = (flags & VOTED != 0).then_some(NodeId(vote));
             payload.hard_state = Some(HardState { epoch, current, vote, committed });
         }
@@ -215,7 +219,9 @@ impl<'a> Payload<'a> {
 impl<'a> AppendRecord<'a> {
     /// Iterates over the entries. Yields a final `None` item if the encoding is malformed.
     pub(super) fn entries(&self) -> impl Iterator<Item = Option<EntryBytes<'a>>> {
-        let (mut bytes, mut remaining, mut index) = (self.entries, self.count, self.after.index);
+        let mut bytes = self.entries;
+        let mut remaining = self.count;
+        let mut index = self.after.index;
         std::iter::from_fn(move || {
             if remaining == 0 {
                 return if std::mem::take(&mut bytes).is_empty() { None } else { Some(None) };
@@ -223,7 +229,8 @@ impl<'a> AppendRecord<'a> {
             (remaining, index) = (remaining - 1, index.checked_add(1)?);
             let entry = EntryBytes::decode(&mut bytes, index);
             if entry.is_none() {
-                (remaining, bytes) = (0, &[]);
+                remaining = 0;
+                bytes = &[];
             }
             Some(entry)
         })

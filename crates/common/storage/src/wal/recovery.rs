@@ -121,7 +121,8 @@ pub(super) fn recover(disk: &Disk, identity: Identity, summary: Option<Summary>)
         let file = Arc::new(segment_file.file);
         index.add_segment(segment_file.number, Arc::clone(&file));
         recovery.segments.push(Segment { number: segment_file.number, base, file });
-        (recovery.tail, recovery.allocated) = (end, segment_file.length);
+        recovery.tail = end;
+        recovery.allocated = segment_file.length;
     }
     recovery.index = index;
     Ok(recovery)
@@ -324,8 +325,10 @@ impl<'a> LogScanner<'a> {
     /// Verifies that an interrupted write explains whatever follows the last valid record.
     fn verify_torn(&self) -> Result<(), RecoveryError> {
         let last = self.scanned.len() - 1;
-        let (SegmentFile { number, file, .. }, offset) = (&self.live[last], self.scanned[last].1);
-        let (path, seed) = (segment::path(*number), ChecksumSeed::of(self.identity, *number));
+        let SegmentFile { number, file, .. } = &self.live[last];
+        let offset = self.scanned[last].1;
+        let path = segment::path(*number);
+        let seed = ChecksumSeed::of(self.identity, *number);
         let is_torn = is_torn(file, seed, offset, self.next).map_err(disk_error(self.disk, DiskOperation::Read, &path))?;
         if is_torn { Ok(()) } else { Err(RecoveryError::Corrupt { segment: self.disk.describe(&path), offset }) }
     }

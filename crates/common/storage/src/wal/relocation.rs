@@ -11,7 +11,10 @@ impl Log {
     /// Closes the log, durably copies it to `to`, and opens and verifies the copy. `to` must not contain a log. The original
     /// files remain.
     pub fn copy_to(self, to: &Disk) -> Result<Log, DiskError> {
-        let (from, options, identity, metadata) = (self.disk.clone(), self.options, self.identity, self.metadata());
+        let from = self.disk.clone();
+        let options = self.options;
+        let identity = self.identity;
+        let metadata = self.metadata();
         let numbers: Vec<u64> = self.segments.iter().map(|segment| segment.number).collect();
         self.close()?;
         to.create_dir(DIR).map_err(disk_error(to, DiskOperation::Create, DIR))?;

@@ -137,7 +137,9 @@ impl Remains {
 
     /// Replays the items up to a torn tail. Returns the place and offset that they reach without the summary, and the place with it.
     fn replay(&mut self, items: Vec<Item>, durable_before: u64) -> (Place, u64, Place) {
-        let (mut readable_end, mut offset, mut end) = (Place::default(), 0, Place::default());
+        let mut readable_end = Place::default();
+        let mut offset = 0;
+        let mut end = Place::default();
         for item in items {
             if item.place.next > end.next {
                 if end.next >= durable_before {
@@ -149,7 +151,8 @@ impl Remains {
             }
             end = Place { next: item.place.next + u64::from(item.kind == ItemKind::Record), ..item.place };
             if item.kind != ItemKind::Summary {
-                (readable_end, offset) = (end, item.end_offset);
+                readable_end = end;
+                offset = item.end_offset;
             }
             self.apply(item);
         }
@@ -157,13 +160,15 @@ impl Remains {
     }
 
     fn on_gap(&mut self, from_segment: u64, to_segment: u64) {
-        (self.last, self.is_hard_state_latest) = (None, false);
+        self.last = None;
+        self.is_hard_state_latest = false;
         self.corrupt_segments.extend([from_segment, to_segment]);
     }
 
     fn apply(&mut self, item: Item) {
         if let Some(hard_state) = item.hard_state {
-            (self.hard_state, self.is_hard_state_latest) = (hard_state, true);
+            self.hard_state = hard_state;
+            self.is_hard_state_latest = true;
         }
         for (previous, entry) in item.entries {
             if let Some(count) = self.count_up_to(previous) {
@@ -233,14 +238,16 @@ impl Scan {
 
     fn add_state(&mut self, place: Place, kind: ItemKind, hard_state: HardState, last: Position) {
         let at = self.items.partition_point(|item| (item.place, item.kind) < (place, kind));
-        let (hard_state, last) = (Some(hard_state), Some(last));
+        let hard_state = Some(hard_state);
+        let last = Some(last);
         self.items.insert(at, Item { place, end_offset: HEADER_BYTES, kind, hard_state, last, entries: Vec::new() });
     }
 }
 
 /// Whether nothing but an interrupted write follows `offset`, the end of the valid records.
 pub(super) fn ends_in_torn_write(disk: &Disk, identity: Identity, end: Place, offset: u64) -> Result<bool, DiskError> {
-    let (path, seed) = (segment::path(end.segment), ChecksumSeed::of(identity, end.segment));
+    let path = segment::path(end.segment);
+    let seed = ChecksumSeed::of(identity, end.segment);
     match disk.open(&path).and_then(|file| is_torn(&file, seed, offset, end.next)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
         Err(error) if is_unreadable(&error) => Ok(false),

@@ -57,7 +57,8 @@ impl<Command> LogSchedule<Command> {
                 Ok(persists) => batch.extend(persists),
                 // The command may make files obsolete, but queued writes take priority over removing them.
                 Err(other) if batch.is_empty() => {
-                    (self.removable, self.removal_due) = (true, false);
+                    self.removable = true;
+                    self.removal_due = false;
                     return LogStep::Execute(other);
                 }
                 Err(other) => {

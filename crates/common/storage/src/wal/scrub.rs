@@ -39,7 +39,8 @@ impl Log {
     /// Prepares a scrub, which may run on any thread.
     pub fn plan_scrub(&self) -> LogScrub {
         let segments = self.segments.iter().map(|segment| segment.number).collect();
-        let (disk, index) = (self.disk.clone(), Arc::clone(&self.index));
+        let disk = self.disk.clone();
+        let index = Arc::clone(&self.index);
         LogScrub { disk, identity: self.identity, index, segments, next_record: self.next_record }
     }
 }
@@ -78,7 +79,8 @@ impl LogScrub {
             FirstSector::Header(header) if header.segment == number && header.identity == self.identity => header.first,
             _ => return Err(corrupt(0).into()),
         };
-        let (seed, mut offset) = (ChecksumSeed::of(self.identity, number), HEADER_BYTES);
+        let seed = ChecksumSeed::of(self.identity, number);
+        let mut offset = HEADER_BYTES;
         for record in (first..end).take_while(|_| self.is_live(number)) {
             let header = RecordHeader::decode(window.at(offset, RECORD_HEADER).map_err(unreadable)?)
                 .filter(|header| header.number == record && header.length > 0 && offset + header.size() <= length)

@@ -92,9 +92,16 @@ impl Summary {
     fn decode(bytes: &[u8; BYTES], identity: Identity) -> Option<Summary> {
         let mut rest = &bytes[MAGIC.len() + identity.0.len()..];
         let mut number = || rest.get_u64_le();
-        let (segment, next) = (number(), number());
-        let (last, lost) = (Position::new(number(), number()), Position::new(number(), number()));
-        let (epoch, current, committed, vote, ignored, flags) = (number(), number(), number(), number(), number(), number());
+        let segment = number();
+        let next = number();
+        let last = Position::new(number(), number());
+        let lost = Position::new(number(), number());
+        let epoch = number();
+        let current = number();
+        let committed = number();
+        let vote = number();
+        let ignored = number();
+        let flags = number();
         let summary = Summary {
             segment,
             next,

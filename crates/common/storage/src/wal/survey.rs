@@ -57,7 +57,8 @@ impl LogSurvey {
     }
 
     pub fn read(disk: &Disk, identity: Identity) -> Result<LogSurvey, RecoveryError> {
-        let (mut scan, numbers) = (Scan::default(), segment::numbers(disk)?);
+        let mut scan = Scan::default();
+        let numbers = segment::numbers(disk)?;
         for &number in &numbers {
             scan.read_segment(disk, identity, number, &segment::path(number))?;
         }
@@ -141,7 +142,8 @@ impl Scan {
             }
             FirstSector::Header(_) | FirstSector::Invalid => self.invalid_headers.push(segment),
         }
-        let (seed, mut offset) = (ChecksumSeed::of(identity, segment), HEADER_BYTES as usize);
+        let seed = ChecksumSeed::of(identity, segment);
+        let mut offset = HEADER_BYTES as usize;
         let mut valid_end = offset;
         while offset < bytes.len() {
             let Some((header, payload)) = record_at(&bytes, seed, offset) else {
@@ -174,7 +176,8 @@ impl Scan {
                 }
                 report_gap(&mut survey, end, item.numbers.0 - next);
             }
-            (next, end) = (item.numbers.1, end.max(item.end));
+            next = item.numbers.1;
+            end = end.max(item.end);
             if let Some(after) = item.after {
                 survey.append(after, item.entries, committed);
             }

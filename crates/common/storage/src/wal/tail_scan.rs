@@ -42,7 +42,8 @@ pub(super) fn scan_tail(file: &File, seed: ChecksumSeed, from: u64, length: u64,
     let mut scan = TailScan { synced: 0, end: from };
     // The minimum record size bounds the highest plausible record number.
     let highest = next.saturating_add(LOG_BYTES_MAX / RECORD_HEADER as u64);
-    let (mut strides, mut records) = (ReadBuffer::new(file, length), ReadBuffer::new(file, length));
+    let mut strides = ReadBuffer::new(file, length);
+    let mut records = ReadBuffer::new(file, length);
     let mut at = from.next_multiple_of(ALIGN);
     while at < length {
         let stride = strides.at(at, STRIDE)?;

@@ -69,7 +69,8 @@ impl State {
     /// Reads the state of `log` in batches of about `budget` bytes.
     pub(crate) fn read(log: &Log, budget: usize) -> State {
         let metadata = log.metadata();
-        let (first, last) = (metadata.base.index + 1, metadata.last);
+        let first = metadata.base.index + 1;
+        let last = metadata.last;
         let mut entries: Vec<Entry> = Vec::new();
         while first + (entries.len() as u64) <= last {
             let read = log.reader().read(first + entries.len() as u64, last, budget).unwrap();

@@ -169,7 +169,8 @@ fn split_flags<'a, 'w>(root: &'a Command, command: &'a Command, word: &'w [u8]) 
         let flag = find_flag(root, command, &String::from_utf8_lossy(name))?;
         return Ok(vec![(flag, value.or(is_bool(flag).then_some(TRUE)))]);
     }
-    let (mut flags, mut rest) = (Vec::new(), &word[1..]);
+    let mut flags = Vec::new();
+    let mut rest = &word[1..];
     while !rest.is_empty() {
         let flag = find_flag(root, command, &format!("-{}", String::from_utf8_lossy(rest)))?;
         let value;

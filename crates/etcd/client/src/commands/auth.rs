@@ -128,7 +128,8 @@ pub(super) async fn role(ctx: &Context, command: RoleCommand) -> Result {
         RoleCommand::RevokePermission { role, keys } => {
             let (key, range_end) = permission_bounds(ctx, &keys);
             let noun = if range_end.is_empty() { "key" } else { "range" };
-            let (subject, outcome) = (format!("Permission of {noun} "), format!(" is revoked from role {role}"));
+            let subject = format!("Permission of {noun} ");
+            let outcome = format!(" is revoked from role {role}");
             let confirmation = [subject.into_bytes(), key_range(&keys.key, &range_end), outcome.into_bytes()].concat();
             let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
             change(ctx, async |rpc| rpc.auth().role_revoke_permission(request.clone()).await, &confirmation).await

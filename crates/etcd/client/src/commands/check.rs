@@ -71,7 +71,8 @@ impl<'a> Check<'a> {
     }
 
     async fn perf(&self, writes_per_second: u32) -> Result<bool> {
-        let (start, bar) = (Instant::now(), ProgressBar::new(PERF_DURATION.as_secs()));
+        let start = Instant::now();
+        let bar = ProgressBar::new(PERF_DURATION.as_secs());
         let next = Cell::new(start);
         let schedule = || {
             bar.set_position(start.elapsed().as_secs());
@@ -79,7 +80,8 @@ impl<'a> Check<'a> {
             next.set(at + Duration::from_secs(1) / writes_per_second);
             (at < start + PERF_DURATION).then_some(at)
         };
-        let (results, elapsed) = (self.write(256, 1024, schedule).await, start.elapsed());
+        let results = self.write(256, 1024, schedule).await;
+        let elapsed = start.elapsed();
         bar.finish_and_clear();
         self.clean_up().await?;
         let mut passed = results.report_errors();
@@ -97,7 +99,8 @@ impl<'a> Check<'a> {
             "Start data scale check for work load [{keys} key-value pairs, 1024 bytes per key-value, {} concurrent clients].",
             self.writers
         );
-        let (start, bar) = (Instant::now(), ProgressBar::new(keys));
+        let start = Instant::now();
+        let bar = ProgressBar::new(keys);
         let schedule = || {
             if bar.position() >= keys {
                 return None;
@@ -122,7 +125,9 @@ impl<'a> Check<'a> {
 
     /// Writes a random key at each time that `schedule` returns, until it ends or a signal arrives.
     async fn write(&self, key_bytes: usize, value_bytes: usize, schedule: impl Fn() -> Option<Instant>) -> Results {
-        let (results, is_interrupted, mut signals) = (RefCell::new(Results::default()), Cell::new(false), Signals::listen());
+        let results = RefCell::new(Results::default());
+        let is_interrupted = Cell::new(false);
+        let mut signals = Signals::listen();
         let value = Bytes::from(vec![0; value_bytes]);
         let writer = async |client: &Client| {
             while !is_interrupted.get()
@@ -131,8 +136,8 @@ impl<'a> Check<'a> {
                 tokio::time::sleep_until(at).await;
                 let mut key = [&self.args.prefix[..], &random_u64().to_be_bytes()].concat();
                 key.resize(self.args.prefix.len() + key_bytes, 0);
-                let (request, start) =
-                    (PutRequest { key: key.into(), value: value.clone(), ..Default::default() }, Instant::now());
+                let request = PutRequest { key: key.into(), value: value.clone(), ..Default::default() };
+                let start = Instant::now();
                 match client.write(async |rpc| rpc.kv().put(request.clone()).await).await {
                     Ok(_) => results.borrow_mut().latencies.push(start.elapsed().as_secs_f64()),
                     Err(error) => *results.borrow_mut().errors.entry(error.message).or_default() += 1,
@@ -204,7 +209,8 @@ impl Results {
     /// For each threshold, returns whether it is met, and the line to print.
     fn verdicts(&self, elapsed: Duration, target_rate: u32) -> [(bool, String); 3] {
         let count = self.latencies.len() as f64;
-        let (rate, slowest) = (count / elapsed.as_secs_f64(), self.latencies.iter().copied().fold(0.0, f64::max));
+        let rate = count / elapsed.as_secs_f64();
+        let slowest = self.latencies.iter().copied().fold(0.0, f64::max);
         let mean = self.latencies.iter().sum::<f64>() / count;
         let deviation = self.latencies.iter().fold(0.0, |sum, latency| sum + (latency - mean).powi(2) / count).sqrt();
         [

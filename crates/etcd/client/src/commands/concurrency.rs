@@ -43,7 +43,8 @@ pub(crate) async fn elect(ctx: &Context, args: ElectArgs) -> Result {
             Contender { name: &args.name, value, ttl: DEFAULT_TTL_SECONDS, command: &[], expired }.run(ctx).await
         }
         (None, true) => {
-            let (client, mut signals) = (ctx.client()?, Signals::listen());
+            let client = ctx.client()?;
+            let mut signals = Signals::listen();
             tokio::select! {
                 result = observe(ctx, &client, &args.name) => result,
                 () = signals.wait_for_shutdown() => Ok(()),
@@ -64,7 +65,8 @@ struct Contender<'a> {
 
 impl Contender<'_> {
     async fn run(&self, ctx: &Context) -> Result {
-        let (client, mut signals) = (ctx.client()?, Signals::listen());
+        let client = ctx.client()?;
+        let mut signals = Signals::listen();
         // Repeating the grant can only leave an unused lease, which expires.
         let grant = async || {
             let attempt = client.read(async |rpc| {
@@ -135,7 +137,8 @@ impl Contender<'_> {
 
     /// Creates the key and waits until it is the oldest. Returns the key as of then.
     async fn acquire(&self, client: &Client, key: &Bytes, lease: i64) -> Result<RangeResponse> {
-        let (target, target_union) = (CompareTarget::Create.into(), Some(TargetUnion::CreateRevision(0)));
+        let target = CompareTarget::Create.into();
+        let target_union = Some(TargetUnion::CreateRevision(0));
         let put = pb::PutRequest { key: key.clone(), value: self.value.clone(), lease, ..Default::default() };
         // The comparison makes the transaction safe to repeat.
         let create = pb::TxnRequest {
@@ -204,7 +207,8 @@ async fn next_unless_compacted(watcher: &mut Watcher) -> Result<Option<pb::Watch
 
 fn first_contender(name: &[u8], order: SortOrder) -> RangeRequest {
     let prefix = [name, b"/"].concat();
-    let (sort_target, sort_order) = (SortTarget::Create.into(), order.into());
+    let sort_target = SortTarget::Create.into();
+    let sort_order = order.into();
     RangeRequest {
         range_end: prefix_end(&prefix).into(),
         key: prefix.into(),

@@ -50,7 +50,8 @@ pub(crate) async fn defragment(ctx: &Context, scope: ScopeArgs) -> Result {
 
 /// Returns a client for each endpoint in scope, along with the endpoint as the user or the member list spells it.
 async fn clients(ctx: &Context, scope: ScopeArgs) -> Result<Vec<(String, Client)>> {
-    let (mut client, mut args) = (ctx.client()?, ctx.connection.clone());
+    let mut client = ctx.client()?;
+    let mut args = ctx.connection.clone();
     // A member without a leader still has a status.
     client.policy.check_leader = false;
     if scope.cluster {
@@ -84,7 +85,8 @@ async fn query_each<T>(
     subject: &str,
     query: impl AsyncFn(&Client) -> Result<T>,
 ) -> (Vec<(String, T)>, Result) {
-    let (mut responses, mut outcome) = (Vec::new(), Ok(()));
+    let mut responses = Vec::new();
+    let mut outcome = Ok(());
     let results = join_all(clients.iter().map(|(_, client)| query(client))).await;
     for ((endpoint, _), result) in clients.into_iter().zip(results) {
         match result.map_err(Error::report_cause) {

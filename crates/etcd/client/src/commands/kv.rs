@@ -48,7 +48,8 @@ pub(super) async fn get(ctx: &Context, args: &GetArgs) -> Result {
 
 /// Merges the chunks of a streamed range into one response.
 async fn range_stream(rpc: Session, request: RangeRequest) -> RpcResult<RangeResponse> {
-    let (mut chunks, mut merged) = (rpc.kv().range_stream(request).await?.into_inner(), RangeResponse::default());
+    let mut chunks = rpc.kv().range_stream(request).await?.into_inner();
+    let mut merged = RangeResponse::default();
     while let Some(chunk) = chunks.message().await? {
         let RangeResponse { header, kvs, more, count } = chunk.range_response.unwrap_or_default();
         merged.kvs.extend(kvs);

@@ -99,7 +99,8 @@ pub(super) async fn keep_alive(
 /// Returns the response, and the time at which its request was sent.
 async fn renew(client: &Client, id: i64, attempt_timeout: Duration) -> Result<(pb::LeaseKeepAliveResponse, Instant)> {
     let renewal = client.read(async |rpc| {
-        let (requests, sent) = (tokio_stream::once(pb::LeaseKeepAliveRequest { id }), Instant::now());
+        let requests = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
+        let sent = Instant::now();
         let exchange = async { rpc.lease().lease_keep_alive(requests).await?.into_inner().message().await };
         let response = tokio::time::timeout(attempt_timeout, exchange).await.unwrap_or(Ok(None))?;
         response

@@ -17,7 +17,8 @@ pub(super) async fn run(ctx: &Context, command: MemberCommand) -> Result {
     let resolve = async |member: &str| resolve(ctx, client, member).await;
     match command {
         MemberCommand::List { consistency } => {
-            let (mut client, request) = (client.clone(), pb::MemberListRequest { linearizable: consistency == "l" });
+            let mut client = client.clone();
+            let request = pb::MemberListRequest { linearizable: consistency == "l" };
             client.policy.check_leader &= request.linearizable;
             ctx.printer.members(&client.read(async |rpc| rpc.cluster().member_list(request).await).await?)
         }

@@ -26,7 +26,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(60);
 
 pub(crate) async fn run(ctx: &Context, args: MirrorArgs) -> Result {
-    let (cacert, cert, key, insecure_transport) = (args.dest_cacert, args.dest_cert, args.dest_key, args.dest_insecure_transport);
+    let cacert = args.dest_cacert;
+    let cert = args.dest_cert;
+    let key = args.dest_key;
+    let insecure_transport = args.dest_insecure_transport;
     let destination = ConnectionArgs {
         endpoints: args.destination.split(',').map(str::to_owned).collect(),
         user: args.dest_user,

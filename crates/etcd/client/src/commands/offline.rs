@@ -59,7 +59,8 @@ fn open(path: &Path, timeout: Duration) -> Result<Database> {
 
 /// Retries while a member uses the database. A zero timeout means no limit.
 fn wait_for_lock(timeout: Duration, open: impl Fn() -> Result<Database, DatabaseError>) -> Result<Database, DatabaseError> {
-    let (start, mut result) = (Instant::now(), open());
+    let start = Instant::now();
+    let mut result = open();
     if let Err(DatabaseError::InUse(path)) = &result {
         eprintln!("waiting for etcd to close and release its lock on {path:?}");
     }

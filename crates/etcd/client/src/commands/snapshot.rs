@@ -121,7 +121,8 @@ async fn download(mut chunks: Streaming<SnapshotResponse>, mut file: File) -> io
     let mut last = Bytes::new();
     while let Some(chunk) = chunks.message().await.map_err(interrupted)? {
         checksum.update(&last);
-        (last, version) = (chunk.blob, chunk.version);
+        last = chunk.blob;
+        version = chunk.version;
         file.write_all(&last)?;
     }
     if checksum.finish()[..] != last[..] {

@@ -47,8 +47,10 @@ pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Resul
         outcome
     });
     if code.is_none() {
-        let (endpoints, tls) = (ctx.connection.endpoints.clone(), ctx.connection.tls.clone());
-        let (tls_files, json) = ([tls.cacert, tls.cert, tls.key], matches!(ctx.printer.format, Format::Json));
+        let endpoints = ctx.connection.endpoints.clone();
+        let tls = ctx.connection.tls.clone();
+        let tls_files = [tls.cacert, tls.cert, tls.key];
+        let json = matches!(ctx.printer.format, Format::Json);
         if let Some(code) = fallback(StatusOptions { endpoints, tls_files, timeout: ctx.policy.query_timeout, json, check }) {
             return Ok(code);
         }
@@ -63,7 +65,8 @@ pub(crate) fn run(ctx: &Context, check: bool, fallback: StatusFallback) -> Resul
 /// Prints the report. Returns the exit code for `--check` if an endpoint is an etcd member, and the failures of the endpoints.
 async fn report(ctx: &Context, check: bool) -> Result<(Option<u8>, Result)> {
     let client = ctx.client()?;
-    let (timeout, started) = (ctx.policy.query_timeout.unwrap_or(PROBE_TIMEOUT), Instant::now());
+    let timeout = ctx.policy.query_timeout.unwrap_or(PROBE_TIMEOUT);
+    let started = Instant::now();
     let needs_verdict = check || matches!(ctx.printer.format, Format::Columns | Format::Json);
     let view = async |endpoint: &Endpoint| {
         let json = endpoint.get_json("/quorate/facts", ctx.policy.query_timeout.unwrap_or(FACTS_TIMEOUT)).await?;
@@ -163,7 +166,8 @@ fn merge(cluster: &mut ClusterFacts, probe: &Probe, started: Instant) {
     }
     match cluster.members.iter_mut().find(|member| member.id == report.id) {
         Some(member) if member.facts.is_none() => {
-            (member.contact, member.facts) = (Contact::Responded, report.facts);
+            member.contact = Contact::Responded;
+            member.facts = report.facts;
             member.version = member.version.take().or(report.version);
         }
         None if cluster.is_partial => cluster.members.push(report),

@@ -24,7 +24,8 @@ pub(crate) async fn run(ctx: &Context, args: &TopArgs) -> Result {
         return Err(format.unsupported());
     }
     let mut report = ClusterReport::new(args, KeySyntax::Bytes).map_err(Error::usage)?;
-    let (client, timeout) = (ctx.client()?, ctx.policy.query_timeout.unwrap_or(STEP_TIMEOUT));
+    let client = ctx.client()?;
+    let timeout = ctx.policy.query_timeout.unwrap_or(STEP_TIMEOUT);
     let probes = join_all(client.endpoints.iter().map(|endpoint| client.probe(endpoint, timeout))).await;
     let seeds = client.endpoints.iter().zip(&probes);
     let seeds: Vec<_> =
@@ -59,7 +60,8 @@ pub(super) async fn name_dominants(ctx: &Context, seeds: &[Seed<'_>], cluster: &
     if !cluster.members.iter().filter_map(|member| member.facts.as_ref()).any(|facts| usage::needs_names(facts, true)) {
         return;
     }
-    let (timeout, mut needs_prefix) = (ctx.policy.query_timeout.unwrap_or(STEP_TIMEOUT), true);
+    let timeout = ctx.policy.query_timeout.unwrap_or(STEP_TIMEOUT);
+    let mut needs_prefix = true;
     for listed in members(seeds, timeout).await {
         let member = cluster.members.iter_mut().find(|member| member.id == format!("{:x}", listed.id));
         if let Some(facts) =

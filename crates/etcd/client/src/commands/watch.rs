@@ -27,7 +27,8 @@ pub(crate) async fn quorate(ctx: &Context, args: &WatchArgs) -> Result {
     let &WatchArgs { rev: start_revision, progress_notify, prev_kv, .. } = args;
     let request = WatchCreateRequest { key, range_end, start_revision, progress_notify, filters, prev_kv, ..Default::default() };
     let mut watcher = Watcher::open(&ctx.streaming_client()?, request).await?;
-    let (limit, mut printed) = (args.limit.unwrap_or(usize::MAX), 0);
+    let limit = args.limit.unwrap_or(usize::MAX);
+    let mut printed = 0;
     while printed < limit {
         let mut response = watcher.next().await?;
         response.events.truncate(limit - printed);
@@ -69,7 +70,8 @@ async fn interactive(ctx: &Context) -> Result {
     let (sender, mut lines) = mpsc::channel(1);
     std::thread::spawn(move || std::io::stdin().lock().split(b'\n').try_for_each(|line| sender.blocking_send(line)));
     let unreadable = |reason: String| Error::invalid_input(format!("error reading watch request line: {reason}"));
-    let (mut watches, mut progress) = (FuturesUnordered::new(), Vec::new());
+    let mut watches = FuturesUnordered::new();
+    let mut progress = Vec::new();
     loop {
         let line = tokio::select! {
             line = lines.recv() => line.ok_or_else(|| unreadable("EOF".to_owned()))?.map_err(|error| unreadable(error.to_string()))?,

@@ -164,7 +164,8 @@ fn connector(args: &TlsArgs, server_name: Option<String>, application_protocols:
         (Some(_), None) => bail!("--cert requires --key"),
         (None, Some(_)) => bail!("--key requires --cert"),
     };
-    let (authorities, trust_any_server) = (path(&args.cacert), args.insecure_skip_tls_verify);
+    let authorities = path(&args.cacert);
+    let trust_any_server = args.insecure_skip_tls_verify;
     let settings = Settings {
         identity: own,
         ca_file: authorities,
@@ -206,7 +207,8 @@ mod tests {
 
     #[test]
     fn the_scheme_defaults_to_https_with_any_tls_option() {
-        let (plain, with_ca) = (TlsArgs::default(), TlsArgs { cacert: Some("ca.pem".to_owned()), ..TlsArgs::default() });
+        let plain = TlsArgs::default();
+        let with_ca = TlsArgs { cacert: Some("ca.pem".to_owned()), ..TlsArgs::default() };
         let unverified = TlsArgs { insecure_skip_tls_verify: true, ..TlsArgs::default() };
         for (address, args, url) in [
             ("a:1", &unverified, "https://a:1"),

@@ -105,7 +105,8 @@ impl FromArgMatches for Command {
             options.apply_variables(leaf.try_get_one("print_value_only").ok().flatten() == Some(&true));
             options
         } else {
-            let (write_out, json) = (leaf.try_get_one("write_out").ok().flatten(), leaf.try_get_one("json").ok().flatten());
+            let write_out = leaf.try_get_one("write_out").ok().flatten();
+            let json = leaf.try_get_one("json").ok().flatten();
             QuorateOptions { write_out: write_out.copied(), json: json == Some(&true), ..Default::default() }
         };
         Ok(Command { command: Box::new(QuorateCommand::from_arg_matches(matches)?), options })

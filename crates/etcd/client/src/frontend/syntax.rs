@@ -146,7 +146,8 @@ fn unused_arguments(root: &Command, line: &mut CommandLine<'_>) -> Vec<String> {
         let unused = pairs.into_iter().filter(|(flag, other)| is_set(flag) && is_set(other) == other_is_set);
         warnings.extend(unused.map(|(flag, other)| format!("--{flag} has no effect {relation} --{other}")));
     }
-    let (path, expected) = (line.path.join(" "), line.command.get_positionals().count());
+    let path = line.path.join(" ");
+    let expected = line.command.get_positionals().count();
     if LENIENT_COMMANDS.contains(&path.as_str()) && line.positionals.len() > expected {
         warnings.push(format!("{path} takes {expected} arguments; ignoring {} more", line.positionals.len() - expected));
         line.positionals.truncate(expected);

@@ -31,7 +31,8 @@ impl EndpointRow {
     fn cells(&self) -> [String; 9] {
         let status = self.status.as_ref();
         let [id, version, term, index, applied] = status.map(status_cells).unwrap_or_default();
-        let (role, errors) = (status.map_or("down", role).to_owned(), status.map(|status| status.errors.join(" ")));
+        let role = status.map_or("down", role).to_owned();
+        let errors = status.map(|status| status.errors.join(" "));
         [self.endpoint.clone(), id, role, term, index, applied, version, self.storage.clone(), errors.unwrap_or_default()]
     }
 }
@@ -157,7 +158,8 @@ impl Printer {
                     return self.json(format!(r#"[{{"Verdict":{verdict}}}]"#));
                 }
                 self.json(json::array(&up, |(endpoint, status)| {
-                    let (endpoint, status) = (json::string(endpoint), json::response(status));
+                    let endpoint = json::string(endpoint);
+                    let status = json::response(status);
                     format!(r#"{{"Endpoint":{endpoint},"Status":{status},"Verdict":{verdict}}}"#)
                 }))
             }

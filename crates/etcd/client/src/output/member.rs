@@ -53,7 +53,8 @@ impl Printer {
         let members = &response.members;
         if self.dialect == Dialect::Etcdctl {
             let name_of = |member: &Member| if member.id == added.id { name } else { &member.name }.to_owned();
-            let (cluster, urls) = (initial_cluster(members.iter(), name_of), request.peer_ur_ls.join(","));
+            let cluster = initial_cluster(members.iter(), name_of);
+            let urls = request.peer_ur_ls.join(",");
             let [name, cluster, urls] = [name, &cluster, &urls].map(escape_for_double_quotes);
             let text = format!(
                 "{summary}\n\nETCD_NAME=\"{name}\"\nETCD_INITIAL_CLUSTER=\"{cluster}\"\n\
@@ -119,7 +120,8 @@ pub(super) fn start_command(name: &str, added: &Member, members: &[Member]) -> S
         Some(format!("{scheme}://{host}:{}", port.saturating_sub(1).max(1)))
     };
     let clients = added.peer_ur_ls.iter().filter_map(client_url).collect::<Vec<_>>().join(",");
-    let (listen_peers, listen_clients) = (listen_urls(&peers), listen_urls(&clients));
+    let listen_peers = listen_urls(&peers);
+    let listen_clients = listen_urls(&clients);
     let listen_hint =
         if listen_peers == peers { "" } else { "\n\nTo listen on only one interface, replace 0.0.0.0 with its address." };
     let tls_hint = if uses_tls || peers.contains("https://") {

@@ -19,7 +19,8 @@ impl Printer {
 
     /// Prints the status as etcdutl 3.6 does.
     pub(crate) fn file_status(&self, DatabaseStatus { snapshot, keys, storage_version }: &DatabaseStatus) -> Result {
-        let (keys, version) = (*keys as u64, storage_version.map(|version| version.to_string()).unwrap_or_default());
+        let keys = *keys as u64;
+        let version = storage_version.map(|version| version.to_string()).unwrap_or_default();
         match self.format {
             Format::Json => self.json(format!(r#"{{{},"version":"{version}"}}"#, status_json(snapshot, keys))),
             Format::Fields => self.print(status_fields(snapshot, keys).plain("Version", version)),

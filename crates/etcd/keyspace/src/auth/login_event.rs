@@ -52,7 +52,8 @@ impl LoginEventQueue {
 impl AuthStoreAndEvents {
     /// Keeps recording events if the replaced state machine did.
     pub(crate) fn inherit_from(&mut self, previous: &AuthStoreAndEvents) {
-        (self.events.is_recording, self.events.replayed) = (previous.events.is_recording, previous.events.replayed);
+        self.events.is_recording = previous.events.is_recording;
+        self.events.replayed = previous.events.replayed;
     }
 }
 

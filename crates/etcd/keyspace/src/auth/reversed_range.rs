@@ -67,14 +67,17 @@ impl PermissionTree {
     }
 
     fn insert(&mut self, start: SpanEnd, end: SpanEnd, tie_break: TieBreak) {
-        let (mut parent, mut side, mut node) = (NIL, 0, self.root);
+        let mut parent = NIL;
+        let mut side = 0;
+        let mut node = self.root;
         while node != NIL {
             let other = &self.nodes[node];
             side = usize::from(match tie_break {
                 TieBreak::Insertion => start >= other.start,
                 TieBreak::EndKey => (&start, &end) >= (&other.start, &other.end),
             });
-            (parent, node) = (node, self.nodes[node].children[side]);
+            parent = node;
+            node = self.nodes[node].children[side];
         }
         let new = self.nodes.len();
         self.nodes.push(Node { start, end, parent, children: [NIL; 2], is_red: true });
@@ -94,7 +97,9 @@ impl PermissionTree {
             let side = usize::from(self.nodes[grandparent].children[1] == parent);
             let uncle = self.nodes[grandparent].children[1 - side];
             if self.nodes[uncle].is_red {
-                (self.nodes[uncle].is_red, self.nodes[parent].is_red, self.nodes[grandparent].is_red) = (false, false, true);
+                self.nodes[uncle].is_red = false;
+                self.nodes[parent].is_red = false;
+                self.nodes[grandparent].is_red = true;
                 node = grandparent;
                 continue;
             }
@@ -103,7 +108,8 @@ impl PermissionTree {
                 self.rotate(node, side);
             }
             let parent = self.nodes[node].parent;
-            (self.nodes[parent].is_red, self.nodes[grandparent].is_red) = (false, true);
+            self.nodes[parent].is_red = false;
+            self.nodes[grandparent].is_red = true;
             self.rotate(grandparent, 1 - side);
         }
         let root = self.root;
@@ -113,7 +119,8 @@ impl PermissionTree {
     /// Rotates a node down toward `side`. Its opposite child replaces it.
     fn rotate(&mut self, node: usize, side: usize) {
         let child = self.nodes[node].children[1 - side];
-        let (inner, parent) = (self.nodes[child].children[side], self.nodes[node].parent);
+        let inner = self.nodes[child].children[side];
+        let parent = self.nodes[node].parent;
         self.nodes[node].children[1 - side] = inner;
         if inner != NIL {
             self.nodes[inner].parent = node;

@@ -109,7 +109,8 @@ mod tests {
 
     #[test]
     fn roles_jointly_cover_a_range() {
-        let (one, other) = (spans(&[("a", "c"), ("e", "g")]), spans(&[("c", "e"), ("g", "\0")]));
+        let one = spans(&[("a", "c"), ("e", "g")]);
+        let other = spans(&[("c", "e"), ("g", "\0")]);
         let covers = |key: &'static str, end: &'static str| cover([&one, &other].into_iter(), &key.into(), &end.into());
         assert!(covers("a", "\0") && covers("b", "f"));
         assert!(!covers("Z", "b") && !covers("", "\0"));

@@ -149,7 +149,10 @@ impl<V: ReadValues> ReadView<V> {
 
     /// Reads the next keys of a range, stopping once at least `bytes` have been read.
     pub fn next_chunk(&self, cursor: &mut RangeCursor, bytes: usize) -> Result<Vec<KeyValue>, KeyspaceError> {
-        let (mut chunk, mut size, mut read, keys_only) = (Vec::new(), 0, self.values.reader(), cursor.keys_only);
+        let mut chunk = Vec::new();
+        let mut size = 0;
+        let mut read = self.values.reader();
+        let keys_only = cursor.keys_only;
         if bytes > 0 && !cursor.is_done() {
             self.advance(cursor, &mut |key, history, key_rev| {
                 let kv = match history.lease_at(key_rev) {
@@ -168,7 +171,9 @@ impl<V: ReadValues> ReadView<V> {
     /// Passes the next batch of keys to `measure` in arbitrary order, each without its value but with the value's length in the
     /// response. Repeat until the cursor is done. Values are read only if the index lacks their length.
     pub fn measure(&self, cursor: &mut RangeCursor, measure: &mut dyn FnMut(KeyValue, usize)) -> Result<(), KeyspaceError> {
-        let (mut to_fetch, mut read, keys_only) = (Vec::new(), self.values.reader(), cursor.keys_only);
+        let mut to_fetch = Vec::new();
+        let mut read = self.values.reader();
+        let keys_only = cursor.keys_only;
         let mut keys = 0;
         self.advance(cursor, &mut |key, history, key_rev| {
             let length = history.value_length_at(key_rev);

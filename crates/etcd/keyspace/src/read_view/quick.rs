@@ -64,7 +64,8 @@ impl<V: ReadValues> ReadView<V> {
         let range @ KeyRange::Span(..) = KeyRange::new(&request.key, &request.range_end) else { return true };
         let Ok(at) = self.view().revision_to_read(request.revision) else { return true };
         let Some(count) = self.index.count_within(range, at, QUICK_LEAVES) else { return false };
-        let (count, needed) = (count as usize, request.scan_limit());
+        let count = count as usize;
+        let needed = request.scan_limit();
         let within_key_budget = || {
             // Deleted keys are also visited until they are compacted.
             let mut keys = self.index.range(range);

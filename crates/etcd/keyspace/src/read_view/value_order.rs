@@ -26,7 +26,9 @@ pub(super) fn sorted_by_value(
 ) -> impl Iterator<Item = usize> {
     let sort_key =
         move |value| if descending { ValueSortKey::Descending(Reverse(value)) } else { ValueSortKey::Ascending(value) };
-    let (mut runs, mut run, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut runs = Vec::new();
+    let mut run = Vec::new();
+    let mut bytes = 0;
     for index in 0..count {
         let value = value(index);
         bytes += size_of::<(ValueSortKey, usize)>() + value.len();
@@ -63,7 +65,8 @@ mod tests {
     fn matches_stable_sort_for_any_run_size() {
         let value = |index: usize| Bytes::from(alloc::vec![(index * 7 % 5) as u8; index % 3]);
         for (count, run_bytes) in [(0, 1), (1, 1), (40, 1), (40, 300), (40, RUN_BYTES)] {
-            let (mut ascending, mut descending): (Vec<usize>, Vec<usize>) = ((0..count).collect(), (0..count).collect());
+            let mut ascending: Vec<usize> = (0..count).collect();
+            let mut descending: Vec<usize> = (0..count).collect();
             ascending.sort_by_key(|&index| value(index));
             descending.sort_by_key(|&index| Reverse(value(index)));
             assert_eq!(sorted_by_value(count, &value, false, run_bytes, || ()).collect::<Vec<_>>(), ascending);

@@ -72,7 +72,8 @@ impl<K: Ord, V: Counted> Node<K, V> {
             }
             Node::Branch(children) => {
                 let position = |bound: &K| child_for(children, bound);
-                let (lowest, highest) = (start.map_or(0, position), end.map_or(children.len() - 1, position));
+                let lowest = start.map_or(0, position);
+                let highest = end.map_or(children.len() - 1, position);
                 let mut count = 0;
                 for (index, child) in (lowest..).zip(&children[lowest..=highest]) {
                     let start = if index == lowest { start } else { None };

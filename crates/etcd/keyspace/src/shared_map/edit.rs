@@ -21,7 +21,8 @@ pub struct LeafMut<'a, K, V> {
 impl<K: Ord + Clone, V: Counted> SharedMap<K, V> {
     /// Calls `change` on the leaf for `key`.
     pub fn edit<T>(&mut self, key: &K, change: impl FnOnce(LeafMut<'_, K, V>) -> T) -> T {
-        let (mut change, mut result) = (Some(change), None);
+        let mut change = Some(change);
+        let mut result = None;
         self.edit_with(key, &mut |leaf| result = change.take().map(|change| change(leaf)));
         result.expect("every key maps to a leaf")
     }

@@ -50,7 +50,10 @@ fn leaf_count<K, V>(node: &Node<K, V>) -> usize {
 
 #[test]
 fn map_and_clones_match_btree_map() {
-    let (mut rng, mut map, mut model, mut copies) = (Rng::new(1), SharedMap::default(), Model::new(), Vec::new());
+    let mut rng = Rng::new(1);
+    let mut map = SharedMap::default();
+    let mut model = Model::new();
+    let mut copies = Vec::new();
     let keys = 20_000;
     for step in 0..90_000 {
         let key = rng.below(keys);
@@ -76,7 +79,8 @@ fn map_and_clones_match_btree_map() {
 
 #[test]
 fn ascending_inserts_fill_leaves_and_sparse_leaves_merge() {
-    let (mut map, mut model) = (SharedMap::default(), Model::new());
+    let mut map = SharedMap::default();
+    let mut model = Model::new();
     (0..31_000).for_each(|key| map.insert(&key, CountedSince(1)));
     assert_eq!(leaf_count(map.0.as_ref().unwrap()), 1_000);
     (0..31_000).filter(|key| key % 31 != 0).for_each(|key| remove(&mut map, &mut model, key, 1));

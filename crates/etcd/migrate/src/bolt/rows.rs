@@ -104,8 +104,9 @@ impl<'a, S: ReadAt> RowReader<'a, S> {
 
     fn row(&mut self, element: usize) -> Result<Row, BoltReadError> {
         let level = self.path.last().expect("the path is not empty");
-        let (flags, key_bytes, value_bytes) =
-            (u32_at(&level.elements, element), u32_at(&level.elements, element + 8), u32_at(&level.elements, element + 12));
+        let flags = u32_at(&level.elements, element);
+        let key_bytes = u32_at(&level.elements, element + 8);
+        let value_bytes = u32_at(&level.elements, element + 12);
         let offset = level.data_offset(element, u32_at(&level.elements, element + 4))?;
         let mut value = self.file.bytes(&level.page, offset, u64::from(key_bytes) + u64::from(value_bytes))?;
         let key = value.split_to(key_bytes as usize);

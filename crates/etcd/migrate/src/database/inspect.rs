@@ -27,7 +27,8 @@ pub struct DatabaseStatus {
 impl Database {
     pub fn status(&self) -> Result<DatabaseStatus, DatabaseError> {
         self.with_buckets(|buckets| {
-            let (snapshot, (live, _)) = (snapshot_status(buckets.path)?, buckets.live_revisions(i64::MAX)?);
+            let snapshot = snapshot_status(buckets.path)?;
+            let (live, _) = buckets.live_revisions(i64::MAX)?;
             Ok(DatabaseStatus { snapshot, keys: live.len(), storage_version: storage_version(&buckets.meta()?) })
         })
     }
@@ -78,7 +79,8 @@ impl Database {
 impl Buckets<'_> {
     /// Returns the latest change of each key that exists at `upto`, and the last revision of the file.
     fn live_revisions(&self, upto: i64) -> Result<(BTreeSet<Revision>, i64), DatabaseError> {
-        let (mut live, mut last) = (HashMap::new(), 1);
+        let mut live = HashMap::new();
+        let mut last = 1;
         self.changes(|at, change, _| {
             last = at.main;
             match change {

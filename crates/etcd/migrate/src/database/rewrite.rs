@@ -44,7 +44,8 @@ impl Buckets<'_> {
     fn rewrite(&self, meta: &Meta) -> Result<(u64, u64), DatabaseError> {
         let failed = &io_error("rewrite", self.path);
         let path = fs::canonicalize(self.path).map_err(failed)?;
-        let (directory, original) = (path.parent().expect("a file has a parent"), fs::metadata(&path).map_err(failed)?);
+        let directory = path.parent().expect("a file has a parent");
+        let original = fs::metadata(&path).map_err(failed)?;
         // Go etcd deletes leftover files with this prefix at startup.
         let copy = tempfile::Builder::new().prefix("db.tmp.").tempfile_in(directory).map_err(failed)?;
         let file = copy.as_file();

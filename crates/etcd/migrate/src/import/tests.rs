@@ -190,7 +190,8 @@ fn member_attributes_and_the_cluster_version_are_encoded_as_etcd_3_6_does() {
 fn etcd_3_7_member_round_trips_during_downgrade_without_v2_store() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path();
-    let (db, wal) = (dir.join("member/snap/db"), dir.join("member/wal").join(etcd_wire::wal::FIRST_SEGMENT));
+    let db = dir.join("member/snap/db");
+    let wal = dir.join("member/wal").join(etcd_wire::wal::FIRST_SEGMENT);
     [&db, &wal].into_iter().for_each(|file| fs::create_dir_all(file.parent().unwrap()).unwrap());
     fs::write(&db, include_bytes!("../../tests/captured/db-3.7.1.bin")).unwrap();
     fs::write(&wal, include_bytes!("../../tests/captured/wal-3.7.1.bin")).unwrap();

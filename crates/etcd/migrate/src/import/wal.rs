@@ -43,7 +43,9 @@ impl GoLogSummary {
     /// Scans all segments in `dir`.
     pub(super) fn read(dir: &Path) -> Result<GoLogSummary, ImportError> {
         let segments = segments(dir)?;
-        let (mut owner, mut hard_state, mut snapshots) = (None, HardState::default(), Vec::new());
+        let mut owner = None;
+        let mut hard_state = HardState::default();
+        let mut snapshots = Vec::new();
         let mut terms = GoLogTerms::default();
         // A snapshot received from a peer, which takes effect once entries follow it.
         let mut received: Option<Position> = None;
@@ -85,7 +87,8 @@ impl GoLogSummary {
         let (member, cluster) =
             owner.ok_or_else(|| incomplete("the metadata record with the member and cluster IDs is missing".to_owned()))?;
         if terms.last < hard_state.committed {
-            let (last, committed) = (terms.last, hard_state.committed);
+            let last = terms.last;
+            let committed = hard_state.committed;
             return Err(incomplete(format!(
                 "the last index is {last}, but the commit index is {committed}: synced entries were lost"
             )));

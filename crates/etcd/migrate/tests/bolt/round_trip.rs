@@ -54,7 +54,9 @@ fn reachable_pages(file: &[u8]) -> BTreeMap<u64, u64> {
     let mut found = BTreeMap::from([(0, 0), (1, 0), (2, 0)]);
     while let Some(page) = pending.pop() {
         let offset = page as usize * PAGE_BYTES;
-        let (kind, count, overflow) = (number(offset + 8, 2), number(offset + 10, 2) as usize, number(offset + 12, 4));
+        let kind = number(offset + 8, 2);
+        let count = number(offset + 10, 2) as usize;
+        let overflow = number(offset + 12, 4);
         for page in page..=page + overflow {
             assert_eq!(found.insert(page, u64::MAX), None, "page {page} is referenced twice");
         }

@@ -52,7 +52,8 @@ impl TokenKind {
                 .map(|path| std::fs::read(path).map_err(|source| TokenOptionError::File { option, path: path.into(), source }));
             file.transpose()
         };
-        let (private, public) = (read("priv-key", private)?, read("pub-key", public)?);
+        let private = read("priv-key", private)?;
+        let public = read("pub-key", public)?;
 
         let keys = JwtKeys::new(method.unwrap_or_default(), public.as_deref(), private.as_deref(), ttl)?;
         Ok(TokenKind::Jwt(Arc::new(keys)))

@@ -81,7 +81,8 @@ impl PasswordWorkers {
         let mut digest = Sha256::new();
         digest.update(&hash);
         digest.update(&password);
-        let (digest, verified) = (digest.finish().to_vec(), self.verified.clone());
+        let digest = digest.finish().to_vec();
+        let verified = self.verified.clone();
         // A remembered password also waits its turn. Otherwise a guess could be cancelled as soon as it is not answered at once.
         self.run(move || {
             let matches = verified.contains(&hash, &digest)
@@ -96,7 +97,9 @@ impl PasswordWorkers {
 
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, PasswordHashingError> {
         let permit = self.permits.clone().acquire_owned().await.expect("semaphore is never closed");
-        let (permits, permits_max, verified) = (self.permits.clone(), self.threads * JOBS_PER_THREAD, self.verified.clone());
+        let permits = self.permits.clone();
+        let permits_max = self.threads * JOBS_PER_THREAD;
+        let verified = self.verified.clone();
         let (sender, receiver) = oneshot::channel();
         let job = move || {
             // Skip the work if the request was canceled.
@@ -184,8 +187,8 @@ mod tests {
     #[tokio::test]
     async fn verified_password_is_remembered_only_while_threads_are_busy() {
         let passwords = PasswordWorkers::new(4);
-        let (hash, other) =
-            (passwords.hash("right".to_owned()).await.unwrap(), passwords.hash("other".to_owned()).await.unwrap());
+        let hash = passwords.hash("right".to_owned()).await.unwrap();
+        let other = passwords.hash("other".to_owned()).await.unwrap();
         let busy = passwords.permits.acquire().await.unwrap();
         assert_eq!(passwords.matches("right", hash.clone()).await, Ok(true));
         assert_eq!(passwords.verified.digests().len(), 1);

@@ -256,7 +256,8 @@ mod tests {
     #[test]
     fn token_is_valid_until_revoked() {
         let authenticator = authenticator(Duration::from_secs(60));
-        let (alice, bob) = (log_in(&authenticator, "alice"), log_in(&authenticator, "bob"));
+        let alice = log_in(&authenticator, "alice");
+        let bob = log_in(&authenticator, "bob");
         assert_eq!(alice.len(), PREFIX_LEN + ".7".len());
         let user = |name: &'static str| TokenLookup::User { name: name.into(), revision: None };
         assert_eq!((authenticator.lookup(&alice), authenticator.lookup(&bob)), (user("alice"), user("bob")));
@@ -290,7 +291,8 @@ mod tests {
             AuthStore { revision, users: [("alice".into(), alice)].into_iter().collect(), ..AuthStore::default() }
         };
         let authenticator = Authenticator::new(TokenKind::Simple, Duration::from_secs(600), &store(1, "old"));
-        let (token, retained) = (log_in(&authenticator, "alice"), RetainedLogin::default());
+        let token = log_in(&authenticator, "alice");
+        let retained = RetainedLogin::default();
         authenticator.lookup_retained(&token, &retained);
 
         authenticator.clear_tokens();

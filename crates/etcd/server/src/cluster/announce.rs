@@ -52,7 +52,8 @@ pub(crate) async fn publish(
         let peers = if supports_v3_entries { Vec::new() } else { peer_versions(&shared, &members.members).await };
         shared.has_legacy_peer.store(has_legacy_peer(cluster, &peers), Ordering::Relaxed);
 
-        let (id, name) = (shared.identity.me.0, config.name.clone());
+        let id = shared.identity.me.0;
+        let name = config.name.clone();
         match handle.request(Operation::Write(Command::MemberAttributes { id, name, client_urls: client_urls.clone() })).await {
             Ok(Ok(_)) => {
                 info!(name = config.name, "published local member to cluster through raft");

@@ -171,7 +171,8 @@ impl Source for BackupSource {
     fn snapshot(&self) -> Result<BaseSnapshot, ProductError> {
         self.runtime.block_on(self.replica.flush());
         let stream = self.snapshots.file().stream()?;
-        let (position, point) = (stream.head().applied, stream.head().revision.cast_unsigned());
+        let position = stream.head().applied;
+        let point = stream.head().revision.cast_unsigned();
         let open = Arc::new(Mutex::new(Ok((stream, Instant::now()))));
         self.runtime.spawn(close_if_harmful(Arc::downgrade(&open), self.status.integrity().clone()));
         let chunks = std::iter::from_fn(move || match &mut *open.lock().unwrap_or_else(PoisonError::into_inner) {

@@ -155,7 +155,8 @@ mod tests {
     fn compactions(retention: Retention, minutes: u32, is_leader: impl Fn(u32) -> bool) -> Vec<(u32, i64)> {
         let revision = |now: Duration| 1 + (now.as_secs() / 60) as i64;
         let mut compactor = Compactor::new(retention, Duration::ZERO, 1);
-        let (mut now, mut done) = (Duration::ZERO, Vec::new());
+        let mut now = Duration::ZERO;
+        let mut done = Vec::new();
         while now + compactor.sample_interval() <= MINUTE * minutes {
             now += compactor.sample_interval();
             let minute = (now.as_secs() / 60) as u32;

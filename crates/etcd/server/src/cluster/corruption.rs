@@ -251,7 +251,8 @@ async fn fetch_peer_hashes(shared: &Arc<TransportState>, members: &[Member], rev
     let mut requests = JoinSet::new();
     for member in members.iter().filter(|member| member.id != shared.identity.me.0) {
         let urls: Vec<Url> = member.peer_urls.iter().filter_map(|url| Url::parse(url).ok()).collect();
-        let (shared, id) = (shared.clone(), NodeId(member.id));
+        let shared = shared.clone();
+        let id = NodeId(member.id);
         requests.spawn(async move {
             let hash = hash::fetch(&shared, id, &urls, revision, timeout).await;
             PeerHash { member: id, hash }

@@ -53,7 +53,9 @@ impl DataRepair {
     async fn install(&self, mut received: UnboundedReceiver<RepairSnapshot>) -> FatalError {
         loop {
             let (sealed, _permit) = received.recv().await.expect("`snapshots` holds the sender");
-            let (index, awaited, lock) = (sealed.position().index, self.awaited.clone(), self.lock.clone());
+            let index = sealed.position().index;
+            let awaited = self.awaited.clone();
+            let lock = self.lock.clone();
             let install = move || {
                 let _lock = lock;
                 awaited.install(sealed)
@@ -69,7 +71,8 @@ impl DataRepair {
 
     async fn search(&self) -> FatalError {
         let shared = &self.transport.shared;
-        let (mut search, mut warn_at) = (SnapshotSearch::default(), Instant::now() + FIRST_WARNING_DELAY);
+        let mut search = SnapshotSearch::default();
+        let mut warn_at = Instant::now() + FIRST_WARNING_DELAY;
         loop {
             sleep(SnapshotSearch::interval(shared.election_timeout)).await;
             let Some(failures) = self.request_from_peers().await else { continue };

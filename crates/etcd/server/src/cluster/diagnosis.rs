@@ -136,7 +136,8 @@ impl Diagnosis {
 
     pub(crate) async fn local_facts(self: &Arc<Self>) -> MemberFacts {
         let (_, _, unresolved_peers) = tokio::join!(self.read_replica(), self.read_files(), self.unresolved_peers());
-        let (status, storage) = (self.status.status(), self.status.integrity().status());
+        let status = self.status.status();
+        let storage = self.status.integrity().status();
         let recorders = &self.transport.shared.metrics.recorders;
         let links = self.links(&status);
 
@@ -280,7 +281,9 @@ impl Diagnosis {
                 let disk = DiskSpace::of(diagnosis.config.wal_dir.iter().chain([&diagnosis.config.data_dir]));
                 let certificates = diagnosis.transport.shared.metrics.certificates.current();
                 let mut known = diagnosis.known();
-                (known.disk, known.certificates, *read_at) = (disk, certificates, Some(Instant::now()));
+                known.disk = disk;
+                known.certificates = certificates;
+                *read_at = Some(Instant::now());
             });
             let _ = task.await;
         };
@@ -296,7 +299,8 @@ impl Diagnosis {
     }
 
     fn links(&self, status: &Status) -> Vec<LinkFacts> {
-        let (is_leader, last_indexes) = (status.role == Role::Leader, self.status.poll_last_indexes());
+        let is_leader = status.role == Role::Leader;
+        let last_indexes = self.status.poll_last_indexes();
         let link = |peer: &PeerLinkReport| {
             let silence_max = if is_leader || status.leader == Some(peer.id) {
                 (3 * self.config.heartbeat_interval).clamp(LEADER_SILENCE_MAX, SILENCE_MAX)
@@ -317,7 +321,8 @@ impl Diagnosis {
 
     /// A lower bound for the time since a peer last sent data. Comparing byte counts spares the streams a clock read.
     fn silence(&self, peer: &PeerLinkReport) -> Duration {
-        let (mut known, current) = (self.known(), (peer.received_bytes, Instant::now()));
+        let mut known = self.known();
+        let current = (peer.received_bytes, Instant::now());
         let previous = known.received.entry(peer.id).or_insert(current);
         if previous.0 != current.0 {
             *previous = current;

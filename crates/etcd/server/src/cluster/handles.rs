@@ -61,9 +61,12 @@ impl MemberHandles {
         snapshots: Arc<SnapshotTransfers>,
         audit: Option<Arc<AuditLog>>,
     ) -> io::Result<(MemberHandles, ClientQueues)> {
-        let ((requests_tx, requests), (watches, watch_commands)) = (mpsc::unbounded_channel(), WatchHandle::new());
-        let (replica, shared) = (ReplicaHandle::new(requests_tx), &transport.shared);
-        let (views, workers) = (Arc::<PublishedView>::default(), Arc::new(Workers::new(&config.name)?));
+        let (requests_tx, requests) = mpsc::unbounded_channel();
+        let (watches, watch_commands) = WatchHandle::new();
+        let replica = ReplicaHandle::new(requests_tx);
+        let shared = &transport.shared;
+        let views = Arc::<PublishedView>::default();
+        let workers = Arc::new(Workers::new(&config.name)?);
         let quota = Arc::new(Quota::new(config.quota_backend_bytes));
 
         let usage = Arc::new(MemberUsage {

@@ -84,7 +84,9 @@ impl ManagedServer for ManagedMember {
             self.members = read.members;
         }
 
-        let (me, status, connected) = (transport.shared.identity.me, shared_status.status(), transport.connected());
+        let me = transport.shared.identity.me;
+        let status = shared_status.status();
+        let connected = transport.connected();
         let describe = |member: &Member| reconciler::Member {
             id: member.id,
             host: member.peer_urls.iter().find_map(|url| host(url)).unwrap_or_default(),
@@ -125,7 +127,8 @@ impl ManagedMember {
     /// Several members may do this at once, or be interrupted, so the result of each step but the last is ignored.
     async fn enable_authentication(&mut self) {
         let Some(password) = self.root_password.clone() else { return };
-        let (handle, root) = (&self.membership.handle, || Bytes::from_static(ROOT));
+        let handle = &self.membership.handle;
+        let root = || Bytes::from_static(ROOT);
         let passwords = PasswordWorkers::new(self.config.bcrypt_cost);
 
         match handle.request(Operation::Read(Query::Credentials(root()))).await {

@@ -72,7 +72,8 @@ impl MembershipChangeHandle {
             Err(MembershipRejection::Known(KnownError::TooManyLearners)
                 | MembershipRejection::Invalid(KeyspaceError::MemberExists))
         ) {
-            let (peer_urls, members) = (urls(peer_urls)?, self.linearizable_members().await?.members);
+            let peer_urls = urls(peer_urls)?;
+            let members = self.linearizable_members().await?.members;
             if members.iter().flat_map(|member| &member.peer_urls).any(|url| peer_urls.contains(url)) {
                 return Err(KnownError::PeerUrlExists.into());
             }
@@ -226,7 +227,8 @@ impl MembershipChangeHandle {
 
     /// Promotes a learner from a follower. A learner that serves a linearizable read has applied all committed entries.
     async fn promote_from_follower(&self, id: u64, origin: Option<&Arc<Origin>>) -> Result<MembersResult, MembershipRejection> {
-        let (shared, learner) = (&self.transport.shared, self.transport.peer(NodeId(id)));
+        let shared = &self.transport.shared;
+        let learner = self.transport.peer(NodeId(id));
         let mut is_in_sync = id == self.local_id().0;
         for url in learner.iter().flat_map(|learner| learner.urls.all()) {
             let read = shared.client.get(&url, DOWNGRADE_ENABLED, shared.election_timeout);

@@ -16,7 +16,8 @@ const REQUEST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs on every member until it stops.
 pub(crate) async fn run_auto_promotion(membership: MembershipChangeHandle, journal: DecisionLogger) {
-    let (clock, shared) = (Clock::new(), &membership.transport.shared);
+    let clock = Clock::new();
+    let shared = &membership.transport.shared;
     let mut promotion = AutoPromotion::new(shared.election_timeout);
     loop {
         sleep(AutoPromotion::SAMPLE_INTERVAL).await;
@@ -43,7 +44,8 @@ async fn execute(membership: &MembershipChangeHandle, PendingPromotion { member,
     match action {
         PromotionAction::Wait => {}
         PromotionAction::DeferToLeader => {
-            let (leader, peers) = (membership.shared_status.status().leader, membership.transport.link_reports());
+            let leader = membership.shared_status.status().leader;
+            let peers = membership.transport.link_reports();
             if let Some(leader) = peers.into_iter().find(|peer| peer.is_go && leader == Some(peer.id)) {
                 let _ = membership.forward_promote(leader.id, member.id, None).await;
                 sleep(REQUEST_INTERVAL).await;

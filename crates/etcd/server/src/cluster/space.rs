@@ -99,7 +99,8 @@ impl SpaceController {
         let mut discard_since: Option<(Instant, u64)> = None;
         let mut levels = self.space.subscribe();
         loop {
-            let (space, data_bytes) = (*levels.borrow_and_update(), Some(self.quota.used()));
+            let space = *levels.borrow_and_update();
+            let data_bytes = Some(self.quota.used());
             let own = StorageCondition { space, data_bytes, ..self.transport.shared.own_condition() };
             let other_voters = self.other_voters();
             let view = self.view(own, &other_voters);
@@ -183,14 +184,18 @@ impl SpaceController {
     }
 
     fn update_alarm(&mut self, view: &SpaceView<'_>) {
-        let (action, is_serving, is_starting) = (view.decide(), self.status.is_serving(), !self.alarm.has_served);
+        let action = view.decide();
+        let is_serving = self.status.is_serving();
+        let is_starting = !self.alarm.has_served;
         self.alarm.has_served |= is_serving;
 
         // A member that is behind would raise the alarm just when a restarted peer restores the quorum.
         let is_disk_full = action == SpaceAction::RaiseAlarm && is_serving && !view.own.is_impaired;
         self.quota.set_disk_full(is_disk_full);
 
-        let (alarms, me, handle) = (self.quota.alarms(), self.me(), self.handle.clone());
+        let alarms = self.quota.alarms();
+        let me = self.me();
+        let handle = self.handle.clone();
         self.quota.set_raised(alarms.is_raised || alarms.is_corrupt);
 
         let was_for_disk = self.alarm.for_disk_at.is_some_and(|at| at.elapsed() < DISK_ALARM_MEMORY);
@@ -271,7 +276,8 @@ impl SpaceController {
 
     /// Trims the log once when the alarm has stopped the writes, or when a suspended peer should get a snapshot instead.
     fn update_trim(&mut self, view: &SpaceView<'_>) {
-        let (own, may_trim) = (view.own, view.may_trim_log());
+        let own = view.own;
+        let may_trim = view.may_trim_log();
         self.status.set_trims_log(may_trim && own.space >= SpaceLevel::Scarce);
         let mut peers = self.transport.connected().into_iter().map(|(peer, _)| self.transport.condition_of(peer));
         let relieves_peer = peers.any(|peer| peer.is_suspended && own.can_relieve(peer));

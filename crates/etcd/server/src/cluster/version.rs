@@ -153,7 +153,8 @@ impl ClusterVersionHandle {
     /// Negotiates the version while this member is the leader, and logs every change. Runs until the member stops.
     pub(crate) async fn monitor_version(self) {
         let mut leadership = self.status.leadership();
-        let (mut reported, mut may_repeat) = (None::<VersionState>, !self.policy.is_new);
+        let mut reported = None::<VersionState>;
+        let mut may_repeat = !self.policy.is_new;
         loop {
             let interval =
                 if reported.and_then(VersionState::negotiated).is_some() { VERSION_INTERVAL } else { INITIAL_INTERVAL };
@@ -257,7 +258,8 @@ impl ClusterVersionHandle {
     }
 
     async fn local_survey(&self) -> Result<Survey, NoResponse> {
-        let (state, members) = (self.state().await?, self.other_members().await?);
+        let state = self.state().await?;
+        let members = self.other_members().await?;
         let responses =
             join_all(members.iter().map(|member| member_versions(&self.shared.client, member, NEGOTIATION_TIMEOUT))).await;
         Ok(Survey { state, members, peers: responses.into_iter().map(|response| PeerVersion::parse(response?)).collect() })

@@ -201,7 +201,8 @@ fn backup(values: &FlagValues) -> Result<Option<BackupSettings>, ConfigError> {
 }
 
 fn scrub(values: &FlagValues) -> Result<ScrubSettings, ConfigError> {
-    let (text, rate) = (values.text("scrub-interval"), values.number("scrub-bytes-per-second"));
+    let text = values.text("scrub-interval");
+    let rate = values.number("scrub-bytes-per-second");
     let interval = match ParsedFlagValue::parse(FlagKind::Duration, text) {
         _ if text == "auto" => None,
         Ok(ParsedFlagValue::Duration(nanoseconds @ 0..)) => Some(Duration::from_nanos(nanoseconds.unsigned_abs())),
@@ -294,7 +295,8 @@ fn host_port(url: &Url) -> (&str, u16) {
 }
 
 fn check_timing(values: &FlagValues) -> Result<(), ConfigError> {
-    let (heartbeat, election) = (values.number("heartbeat-interval"), values.number("election-timeout"));
+    let heartbeat = values.number("heartbeat-interval");
+    let election = values.number("election-timeout");
     if heartbeat == 0 {
         return invalid("--heartbeat-interval must be >0 (set to 0ms)");
     }
@@ -378,7 +380,8 @@ fn check_initial_cluster(name: &str, advertised: &[Url], cluster: &[MemberSpec])
         ));
     };
 
-    let (start, mut has_warned) = (Instant::now(), false);
+    let start = Instant::now();
+    let mut has_warned = false;
     while !urls_match(listed, advertised) {
         // A host name may not be resolvable yet, so retry. A lookup cannot fix a different number of URLs.
         let unresolved = if listed.len() == advertised.len() { unresolved_host(listed.iter().chain(advertised)) } else { None };

@@ -68,7 +68,8 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
     }
 
     if let Some(other) = last_name(&config.data_dir).filter(|name| *name != config.name) {
-        let (dir, name) = (config.data_dir.display(), &config.name);
+        let dir = config.data_dir.display();
+        let name = &config.name;
         warnings.push(format!("{dir} belongs to member {other}, but --name is {name}; check --data-dir"));
     }
     warnings.extend(ports::warnings(listen_addresses(&config)));
@@ -84,7 +85,8 @@ fn check_member(mut values: FlagValues, environment: &[(String, String)]) -> Res
         facts.push(("metrics", join_urls(&config.listen_metrics_urls)));
     }
 
-    let (heartbeat, election) = (config.heartbeat_interval.as_millis(), config.election_timeout.as_millis());
+    let heartbeat = config.heartbeat_interval.as_millis();
+    let election = config.election_timeout.as_millis();
     facts.push(("election", format!("timeout {election} ms, heartbeat interval {heartbeat} ms")));
     facts.push(("quota", config.quota_backend_bytes.map_or("none".to_owned(), cli::units::size)));
     facts.push(("compaction", describe_compaction(config.auto_compaction)));

@@ -63,7 +63,8 @@ pub(super) fn audit_output(values: &FlagValues, warnings: &mut Vec<String>) -> R
     const ROTATION: &str = "audit-log-rotation-config-json";
     let rotation = read_rotation(values, ROTATION, warnings)?;
     let name = values.text("audit-log-path");
-    let (path, invalid) = (Path::new(name), |reason| super::error::invalid(format!("--audit-log-path={name} {reason}")));
+    let path = Path::new(name);
+    let invalid = |reason| super::error::invalid(format!("--audit-log-path={name} {reason}"));
     let resolve = |path: &str| std::fs::canonicalize(path).or_else(|_| std::path::absolute(path)).ok();
     let output = match name {
         "" => None,

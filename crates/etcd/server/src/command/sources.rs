@@ -175,7 +175,8 @@ impl FlagValues {
                 Some(value) if value != Ok(flag.default_value()) => Source::Environment,
                 _ => continue,
             };
-            let (name, key) = (source.name_of(flag), Source::File.name_of(flag));
+            let name = source.name_of(flag);
+            let key = Source::File.name_of(flag);
             return Err(ConfigError::Invalid(format!(
                 "the security setting {name} has no effect, because the configuration file {path} is used; set {key} in the file, \
                  or remove {name}"

@@ -182,7 +182,8 @@ mod tests {
             machine.apply(Position::new(1, machine.applied().index + 1), command, &mut Vec::new()).unwrap();
         }
         while machine.sweep(1_000) {}
-        let (flush, file) = (machine.flush(), machine.values().file().clone());
+        let flush = machine.flush();
+        let file = machine.values().file().clone();
         file.write(&flush).unwrap();
         machine.flushed();
         file
@@ -200,7 +201,8 @@ mod tests {
         let expected = Writer::new(io::Cursor::new(Vec::new())).unwrap();
         let expected = write_database(&mut file.export_reader().unwrap(), expected).unwrap().finish().unwrap().into_inner();
 
-        let (mut snapshot, mut sent) = (start_export(file, IDLE_TIMEOUT).await, Vec::new());
+        let mut snapshot = start_export(file, IDLE_TIMEOUT).await;
+        let mut sent = Vec::new();
         assert_eq!(snapshot.remaining_bytes(), expected.len() as u64);
         for round in 2.. {
             rewrite(&mut machine, round);

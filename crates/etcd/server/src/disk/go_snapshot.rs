@@ -76,7 +76,9 @@ fn convert(
     let Membership { members, removed, cluster_version, .. } = cluster;
     contents.applied = snapshot.position;
     if !members.is_empty() {
-        (contents.members, contents.removed, contents.cluster_version) = (members, removed, cluster_version);
+        contents.members = members;
+        contents.removed = removed;
+        contents.cluster_version = cluster_version;
     } else if !contents.has_authoritative_members() {
         return Err(SnapshotWriteError::NoMembership);
     }

@@ -72,7 +72,8 @@ impl SpaceRelease {
             self.scan_at = Some(Instant::now() + SCAN_DELAY);
         } else {
             scan(&data, commands, waiting)?;
-            (self.scan_at, self.punch_at) = (None, Some(Instant::now()));
+            self.scan_at = None;
+            self.punch_at = Some(Instant::now());
         }
         if self.deadline().is_none() {
             *self = SpaceRelease::new(self.space.clone());

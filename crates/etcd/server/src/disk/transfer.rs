@@ -144,7 +144,10 @@ impl SnapshotTransfers {
 
         let (chunks, mut chunk_rx) = mpsc::channel(BUFFERED_CHUNKS_MAX);
         let (sealed_tx, sealed) = oneshot::channel();
-        let (received, dir, backoff, clock) = (self.received.clone(), self.dir.clone(), self.backoff.clone(), self.clock);
+        let received = self.received.clone();
+        let dir = self.dir.clone();
+        let backoff = self.backoff.clone();
+        let clock = self.clock;
         spawn_blocking(move || {
             // The WAL needs the reserve.
             let (written, ran_out_of_space) = storage::without_reserve(|| match go_membership {
@@ -182,7 +185,8 @@ fn write(
     from: NodeId,
     chunk_rx: &mut mpsc::Receiver<SnapshotChunk>,
 ) -> Option<Result<SealedData, SnapshotWriteError>> {
-    let (mut ended, mut aborted) = (false, false);
+    let mut ended = false;
+    let mut aborted = false;
     let mut chunks = std::iter::from_fn(|| match chunk_rx.blocking_recv() {
         Some(SnapshotChunk::Content(chunk)) => Some(chunk),
         Some(SnapshotChunk::End) => {
@@ -207,7 +211,8 @@ fn write(
 
 /// Checks that a snapshot's content matches its declared metadata.
 fn check(snapshot: &Snapshot, machine: &Machine) -> Result<(), SnapshotWriteError> {
-    let (declared, actual) = (snapshot.position, machine.applied());
+    let declared = snapshot.position;
+    let actual = machine.applied();
     if declared != actual {
         return Err(SnapshotWriteError::WrongPosition { declared, actual });
     }
@@ -280,7 +285,8 @@ impl SnapshotTransfers {
         spawn(async move {
             loop {
                 let chunk = file.next_chunk_for_go(CHUNK_BYTES).await.map_err(SnapshotReadError::Export);
-                let (failed, ended) = (chunk.is_err(), chunk.as_ref().is_ok_and(bytes::Bytes::is_empty));
+                let failed = chunk.is_err();
+                let ended = chunk.as_ref().is_ok_and(bytes::Bytes::is_empty);
                 if ended || chunk_tx.send(chunk).await.is_err() || failed {
                     return;
                 }

@@ -186,7 +186,8 @@ impl ClientServiceContext {
         &self,
         step: impl Fn() -> F,
     ) -> Result<T, NoResponse> {
-        let (deadline, mut backoff) = (Instant::now() + self.config.request_timeout(), Backoff::default());
+        let deadline = Instant::now() + self.config.request_timeout();
+        let mut backoff = Backoff::default();
         loop {
             match step().await {
                 Err(NoResponse::Rejected(Rejection::LeaderChanged | Rejection::ConnectionLost)) if Instant::now() < deadline => {}

@@ -124,7 +124,8 @@ impl Budgets {
 
     /// The reservation for buffers that a client can fill without asking.
     pub(crate) fn buffers(&self) -> MemoryReservation {
-        let (mut reservation, bytes_max) = (self.calls.charge(0), self.request_bytes_max());
+        let mut reservation = self.calls.charge(0);
+        let bytes_max = self.request_bytes_max();
         Box::new(move |bytes| bytes <= bytes_max && reservation.try_resize(bytes, BUFFER_HEADROOM_BYTES))
     }
 

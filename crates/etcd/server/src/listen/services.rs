@@ -215,7 +215,8 @@ impl Services {
 
         if method.name.is_stream() {
             // Each message is charged until its last slice is dropped.
-            let (budgets, method) = (ctx.budgets.clone(), method.clone());
+            let budgets = ctx.budgets.clone();
+            let method = method.clone();
             let admit = move |message: Bytes| {
                 Ok(match admit_message(&budgets, &method, &message, usize::MAX)? {
                     Some(message_reservation) => message_reservation.attach_to(message),

@@ -186,7 +186,8 @@ impl LoggedCommand {
             (_, _, Err(_)) => changes::requested(command),
         };
         if changes.is_empty() {
-            (changes, outcome) = (changes::requested(command), Outcome::Skipped);
+            changes = changes::requested(command);
+            outcome = Outcome::Skipped;
         }
         if changes.is_empty() {
             return;

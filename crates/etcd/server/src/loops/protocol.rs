@@ -94,7 +94,8 @@ impl EtcdProtocolIo {
 
     /// Runs until the disk fails, or the member diverges.
     pub(crate) async fn run(mut self, mut inputs: ProtocolInputs) -> FatalError {
-        let (mut timer, mut jump_detector) = (LoopTimer::new(self.clock), ClockJumpDetector::new(self.clock));
+        let mut timer = LoopTimer::new(self.clock);
+        let mut jump_detector = ClockJumpDetector::new(self.clock);
         let mut batch = InputBatch::default();
         loop {
             timer.set(self.protocol.deadline().min(self.contacts.deadline()));
@@ -137,7 +138,8 @@ impl EtcdProtocolIo {
     }
 
     fn send_snapshot(&self, to: NodeId, message: raft::Message) {
-        let (transport, source) = (self.outputs.transport.clone(), self.outputs.snapshots.clone());
+        let transport = self.outputs.transport.clone();
+        let source = self.outputs.snapshots.clone();
         let events = self.outputs.peers.clone();
         // After an unnoticed panic the outcome would never be reported, and the log would be retained for this peer forever.
         let panic_watch = transport.shared.panic_watch.clone();
@@ -200,7 +202,8 @@ impl EtcdProtocolIo {
             match action {
                 ContactAction::Record(event, text) => self.outputs.journal.record(event, text),
                 ContactAction::Probe(probe) => {
-                    let (transport, journal) = (self.outputs.transport.clone(), self.outputs.journal.clone());
+                    let transport = self.outputs.transport.clone();
+                    let journal = self.outputs.journal.clone();
                     spawn(async move {
                         let addresses = transport.addresses(probe.peer).await;
                         if let Some((event, text)) = probe.run(addresses).await {
@@ -312,7 +315,8 @@ impl ProtocolIo for EtcdProtocolIo {
                 self.protocol.handle(Input::Disconnected { peer, link: LinkKind::Peer, cause });
             }
             PeerEvent::HighLatency { peer, round_trip } => {
-                let (round_trip_ms, timeout) = (millis(round_trip), millis(self.outputs.transport.shared.election_timeout));
+                let round_trip_ms = millis(round_trip);
+                let timeout = millis(self.outputs.transport.shared.election_timeout);
                 let text =
                     format!("round-trip time to {peer} is {round_trip_ms} ms, too high for the election timeout of {timeout} ms");
                 let event = Event::PeerSlow { peer: peer.to_string(), round_trip_ms, timeout_ms: timeout };

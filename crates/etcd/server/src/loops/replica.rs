@@ -175,7 +175,8 @@ impl ReplicaLoop {
         // The previous process may have stopped before it released the space of a compaction.
         self.release_space();
 
-        let (mut timer, mut idle_wakeup) = (LoopTimer::new(self.clock), self.now);
+        let mut timer = LoopTimer::new(self.clock);
+        let mut idle_wakeup = self.now;
         let mut batch = ReplicaInputBatch::default();
         loop {
             if idle_wakeup <= self.now {
@@ -225,8 +226,11 @@ impl ReplicaLoop {
 
     fn run_iteration(&mut self, batch: &mut ReplicaInputBatch) -> Result<(), FatalError> {
         // The whole batch shares one timestamp.
-        (self.now, self.wall) = (self.clock.now(), wall());
-        let (now, applied, has_requests) = (self.now, self.replica.status().applied, !batch.requests.is_empty());
+        self.now = self.clock.now();
+        self.wall = wall();
+        let now = self.now;
+        let applied = self.replica.status().applied;
+        let has_requests = !batch.requests.is_empty();
         let mut io = Iteration { replica_loop: self, batch, applied, is_busy: has_requests };
         iteration::serve(&mut io, now)?;
         iteration::finish(&mut io)?;
@@ -236,7 +240,8 @@ impl ReplicaLoop {
 
     fn record_for_backup(&mut self) {
         let Some(recorder) = &mut self.outputs.backup else { return };
-        let (status, revision) = (self.replica.status(), self.replica.machine().revision());
+        let status = self.replica.status();
+        let revision = self.replica.machine().revision();
         let is_up_to_date = status.leader.is_some() && status.applied.epoch == status.epoch && self.outputs.status.is_serving();
         recorder.record(is_up_to_date.then_some((status.applied, revision.cast_unsigned())));
     }
@@ -389,7 +394,8 @@ impl ReplicaLoop {
 
     /// Proposes all writes as one batch and confirms all linearizable reads as another.
     fn on_requests(&mut self, requests: &mut Vec<ReplicaRequest>) {
-        let (mut writes, mut reads) = (Vec::new(), Vec::new());
+        let mut writes = Vec::new();
+        let mut reads = Vec::new();
         for ReplicaRequest { operation, response_tx, slot, permit, origin, call, result_tx } in requests.drain(..) {
             drop((slot, permit));
             let register = |kind| {
@@ -601,8 +607,8 @@ impl ReplicaIo for Iteration<'_> {
     fn publish(&mut self, state: SharedState) {
         match state {
             SharedState::Authentication => {
-                let (machine, authenticator) =
-                    (self.replica_loop.replica.machine_mut(), &self.replica_loop.outputs.authenticator);
+                let machine = self.replica_loop.replica.machine_mut();
+                let authenticator = &self.replica_loop.outputs.authenticator;
                 let logins = machine.take_login_events();
                 authenticator.apply(machine.auth(), logins);
                 authenticator.set_alarmed(machine.has_alarms());
@@ -652,7 +658,8 @@ impl HousekeepingExecutor<DataValues> for HousekeepingDriver<'_> {
                 let _ = self.outputs.reads.send(ReadCommand::Page { file, reader: machine.values().history_reader(), request });
             }
             HousekeepingEffect::Hash(file, mut job) => {
-                let (view, events) = (machine.read_view(), self.outputs.disk.clone());
+                let view = machine.read_view();
+                let events = self.outputs.disk.clone();
                 let hashed = self.outputs.workers.background.run(move || {
                     let hash = job.run(&view);
                     let _ = events.send(DiskThreadsEvent::Data(DataEvent::Hashed(file, Box::new(job), hash)));

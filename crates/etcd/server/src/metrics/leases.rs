@@ -71,7 +71,8 @@ mod tests {
         let metrics = LeaseMetrics::new(&mut registry);
         let mut counts =
             LeaseCounts { granted: 3, revoked: 2, renewed: 9, expired: 1, ttl_seconds: 70, ..LeaseCounts::default() };
-        (counts.ttls[2], counts.ttls[6]) = (2, 1);
+        counts.ttls[2] = 2;
+        counts.ttls[6] = 1;
         metrics.set(counts);
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();

@@ -81,7 +81,9 @@ mod tests {
 
     #[test]
     fn bounds_are_inclusive_and_shards_are_summed() {
-        let (mut registry, histogram, mut text) = (Registry::default(), CoarseHistogram::default(), String::new());
+        let mut registry = Registry::default();
+        let histogram = CoarseHistogram::default();
+        let mut text = String::new();
         registry.register("h", "", histogram.clone());
         for micros in [0, 1_000, 1_001, 4_000, 8_192_000, 100_000_000] {
             let histogram = histogram.clone();

@@ -82,7 +82,8 @@ impl TlsAcceptorsAndConnector {
             let thread = settings.identity.is_some().then(|| HandshakeThread::start(&format!("{} {kind}", config.name)));
             thread.transpose().map_err(StartError::Thread)
         };
-        let (clients_thread, peers_thread) = (thread(&clients, "tls")?, thread(&peers, "peer tls")?);
+        let clients_thread = thread(&clients, "tls")?;
+        let peers_thread = thread(&peers, "peer tls")?;
 
         let acceptor = |settings: &Settings, thread: &Option<HandshakeThread>, protocols: &'static [&'static str]| {
             let Some(thread) = thread.clone() else { return Ok(None) };

@@ -43,7 +43,8 @@ pub(crate) struct PeerSlots {
 
 impl ClientSlots {
     pub(crate) fn new() -> ClientSlots {
-        let (descriptors, spare) = (ClientDescriptors::new(peers_max()), Arc::new(Semaphore::new(SPARE_SLOTS)));
+        let descriptors = ClientDescriptors::new(peers_max());
+        let spare = Arc::new(Semaphore::new(SPARE_SLOTS));
         ClientSlots { descriptors, spare, warnings: WarningLimit::default() }
     }
 

@@ -57,7 +57,8 @@ impl Blocks {
     fn share_or_copy(&mut self, data: &mut Bytes) {
         self.credit = CREDIT_MAX.min(self.credit + 2 * data.len());
         if !self.is_shared && self.credit >= BLOCK_BYTES {
-            (self.is_shared, self.credit) = (true, self.credit - BLOCK_BYTES);
+            self.is_shared = true;
+            self.credit -= BLOCK_BYTES;
         }
         if !self.is_shared {
             *data = Bytes::copy_from_slice(data);
@@ -72,13 +73,15 @@ mod tests {
     #[test]
     fn entries_pin_at_most_twice_their_size() {
         for other_reads in [0, 1, 10, 1000] {
-            let (mut blocks, mut pinned) = (Blocks::default(), Vec::new());
+            let mut blocks = Blocks::default();
+            let mut pinned = Vec::new();
             for read in 0..1000 * (other_reads + 1) {
                 blocks.reserve();
                 blocks.unread.extend_from_slice(&[7; 300]);
                 let mut data = blocks.unread.split().freeze();
                 if read % (other_reads + 1) == 0 {
-                    let (original_ptr, block_end) = (data.as_ptr(), blocks.unread.as_ptr().addr() + blocks.unread.capacity());
+                    let original_ptr = data.as_ptr();
+                    let block_end = blocks.unread.as_ptr().addr() + blocks.unread.capacity();
                     blocks.share_or_copy(&mut data);
                     pinned.extend((data.as_ptr() == original_ptr).then_some((block_end, data)));
                 }

@@ -85,7 +85,8 @@ impl DialError {
 /// Reads one stream from `peer`, redialing until it is removed.
 pub(crate) async fn read_loop(shared: Arc<TransportState>, peer: Arc<Peer>, kind: StreamType) {
     let mut last_error = String::new();
-    let (mut rejections, mut tls_failed_at) = (0, 0);
+    let mut rejections = 0;
+    let mut tls_failed_at = 0;
     for attempt in (0..).take_while(|_| !peer.is_removed.load(Ordering::Relaxed)) {
         let Some(url) = peer.urls.nth(attempt) else { return };
         let url = &url;
@@ -150,7 +151,8 @@ async fn read_once(shared: &TransportState, peer: &Arc<Peer>, kind: StreamType, 
         .map_err(DialError::Connect)?;
     let address = socket.peer_addr().ok();
     let stream = shared.client.wrap_socket(url, socket).await.map_err(DialError::Tls)?;
-    let (path, headers) = (kind.path(shared.identity.me), headers(shared, peer, url));
+    let path = kind.path(shared.identity.me);
+    let headers = headers(shared, peer, url);
     let response_timeout = shared.client.scaled(STREAM_IDLE_TIMEOUT);
     let response = timeout(response_timeout, get(stream, &path, &headers))
         .await

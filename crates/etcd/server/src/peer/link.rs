@@ -542,7 +542,8 @@ mod tests {
         let stream = link.open(1, RaftExtensions::default());
         // Fill the inbox, so that the posted message has to wait.
         let full = link.inbox.space(usize::MAX).await;
-        let (to, message) = (link.clone(), envelope());
+        let to = link.clone();
+        let message = envelope();
         let waiting = tokio::spawn(async move { to.deliver_posted(message, 1).await });
         tokio::task::yield_now().await;
         drop(listener);

@@ -36,7 +36,8 @@ impl StoredMemberList {
     /// Returns each member's display name.
     pub(crate) fn names(&self) -> SmallMap<NodeId, String> {
         let name = |member: &Member| {
-            let (id, urls) = (NodeId(member.id), member.peer_urls.join(","));
+            let id = NodeId(member.id);
+            let urls = member.peer_urls.join(",");
             if member.name.is_empty() { format!("member {id} at {urls}") } else { format!("{} ({id} at {urls})", member.name) }
         };
         self.members.values().map(|member| (NodeId(member.id), name(member))).collect()

@@ -185,7 +185,8 @@ impl Drop for QueueReader {
         let mut state = self.outbox.state();
         if state.generation == self.generation {
             state.discard_queue();
-            (state.silence, state.waker) = (None, None);
+            state.silence = None;
+            state.waker = None;
         }
     }
 }

@@ -26,7 +26,8 @@ pub(super) async fn probe_loop(shared: Arc<TransportState>, link: Arc<Link>, url
     let mut priority_updates = shared.priority.subscribe();
     let mut condition_updates = shared.condition.subscribe();
 
-    let (mut slow_probes, mut min_rtt) = (0, Duration::MAX);
+    let mut slow_probes = 0;
+    let mut min_rtt = Duration::MAX;
     // Consecutive probes above the verdict's limit. They are also rechecked early.
     let mut late_probes = 0;
 

@@ -378,7 +378,8 @@ mod tests {
 
     #[tokio::test]
     async fn persist_timeout_applies_once_all_is_sent() {
-        let (stall_timeout, persist_timeout) = (Duration::from_millis(1), Duration::from_millis(2));
+        let stall_timeout = Duration::from_millis(1);
+        let persist_timeout = Duration::from_millis(2);
         let waited = async |progress| stalled(&AtomicU64::new(progress), stall_timeout, persist_timeout).await;
         assert_eq!(waited(7).await, stall_timeout);
         assert_eq!(waited(ALL_SENT).await, persist_timeout);

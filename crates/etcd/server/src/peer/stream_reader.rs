@@ -243,8 +243,11 @@ mod tests {
 
     /// Sends entries of the given lengths and returns the number of bytes received without a copy.
     async fn uncopied(lengths: &[usize], chunk_bytes: usize, step: usize) -> usize {
-        let (from, to) = (NodeId(1), NodeId(2));
-        let (mut encoder, mut out, mut sent) = (Encoder::new(StreamType::MsgApp), GatherBuffer::default(), Vec::new());
+        let from = NodeId(1);
+        let to = NodeId(2);
+        let mut encoder = Encoder::new(StreamType::MsgApp);
+        let mut out = GatherBuffer::default();
+        let mut sent = Vec::new();
         for (index, &length) in (1..).zip(lengths) {
             let data = (0..length).map(|offset| (offset % 251) as u8).collect();
             let entries = vec![Entry { position: Position::new(1, index + 1), kind: EntryKind::Command, data }];
@@ -257,7 +260,9 @@ mod tests {
             wire.extend([format!("{:x}\r\n", chunk.len()).as_bytes(), chunk, b"\r\n"].concat());
         }
         let mut body = response(wire, step).await.unwrap().into_body();
-        let (mut decoder, mut received, mut uncopied) = (Decoder::new(StreamType::MsgApp, to, from), Vec::new(), 0);
+        let mut decoder = Decoder::new(StreamType::MsgApp, to, from);
+        let mut received = Vec::new();
+        let mut uncopied = 0;
         while let Ok((count, mut data)) = body.read(decoder.spare_frame_capacity()).await {
             uncopied += count - data.len();
             let read = data.as_ptr_range();

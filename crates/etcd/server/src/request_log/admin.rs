@@ -20,7 +20,8 @@ pub(crate) fn log_applied(me: NodeId, command: &Command, response: &KeyspaceResp
         (Command::Auth(request), _) => log_auth(request),
         (Command::Member(change), _) => log_member(me, change),
         (Command::Alarm(request), KeyspaceResponse::Alarm(changed)) if !changed.is_empty() => {
-            let (alarm, from) = (upper_case(request.alarm), NodeId(request.member));
+            let alarm = upper_case(request.alarm);
+            let from = NodeId(request.member);
             match request.action {
                 AlarmAction::Activate => warn!(alarm, %from, "alarm raised"),
                 AlarmAction::Deactivate => warn!(alarm, %from, "alarm disarmed"),

@@ -112,7 +112,8 @@ impl AuditLog {
             .field("revision", revision)
             .field("index", index)
             .field("member", self.member.as_str());
-        let (time, shared) = (jiff::Timestamp::now(), Arc::new(shared));
+        let time = jiff::Timestamp::now();
+        let shared = Arc::new(shared);
         if let Some(writer) = &*self.writer.read().expect("lock is not poisoned") {
             changes.into_iter().for_each(|change| writer.record(Record { time, change, shared: shared.clone() }));
         }

@@ -110,18 +110,24 @@ fn start(
     let UnconnectedMemberParts { disk, mut protocol, replica, cluster, clock, status, shared, audit } = parts;
     let StorageWithoutKeyspace { log, snapshots, journal, lock, root, restore, awaited_snapshot, member_list, mirrors, space } =
         disk;
-    let (me, cluster_id, metrics) = (shared.identity.me, shared.identity.cluster, &shared.metrics);
-    let (lock, snapshots) = (Arc::new(lock), Arc::new(snapshots));
+    let me = shared.identity.me;
+    let cluster_id = shared.identity.cluster;
+    let metrics = &shared.metrics;
+    let lock = Arc::new(lock);
+    let snapshots = Arc::new(snapshots);
 
     let (disk_events, disk) = mpsc::unbounded_channel();
-    let (log_reader, backup) = (log.reader(), config.backup.clone().map(Backup::new));
+    let log_reader = log.reader();
+    let backup = config.backup.clone().map(Backup::new);
     let reads = disk::reads::start(&config.name, log.reader(), disk_events.clone())?;
     let data = disk::data::start(&config.name, journal, lock.clone(), disk_events.clone(), metrics.clone(), space.clone())?;
     let log = disk::log::start(&config.name, log, root.clone(), lock.clone(), disk_events.clone(), metrics.clone())?;
     let (peers_file, peers_thread) = PeersFile::open(&root, protocol.consensus_mut(), lock.clone())?;
     status.set_forgotten(protocol.consensus().peer_memory().has_forgotten);
-    let (threads, log, data, reads) =
-        (vec![log.handle, data.handle, reads.handle, peers_thread], log.commands, data.commands, reads.commands);
+    let threads = vec![log.handle, data.handle, reads.handle, peers_thread];
+    let log = log.commands;
+    let data = data.commands;
+    let reads = reads.commands;
 
     let (peer_events, peers) = mpsc::unbounded_channel();
     shared.known_members.set_writer(log.clone());
@@ -130,7 +136,9 @@ fn start(
         transport.set_membership(&StoredMemberList::of(members), removed.into_iter().map(NodeId), position.index);
     }
     let data_repair = awaited_snapshot.map(|awaited| {
-        let (transport, snapshots, status) = (transport.clone(), snapshots.clone(), status.clone());
+        let transport = transport.clone();
+        let snapshots = snapshots.clone();
+        let status = status.clone();
         DataRepair { awaited, voters: cluster.configuration().voters, transport, snapshots, status, lock }.start()
     });
 
@@ -143,9 +151,11 @@ fn start(
     journal.record_start(cluster_id, config.election_timeout);
     let wiring = Wiring { config, me, clock, member, journal, root, space, log, data, reads, disk_events, backup };
     let (space_guard, space_controller) = wiring.start_space_monitor()?;
-    let (scrub, backup) = (wiring.start_scrub(mirrors)?, wiring.start_backup(log_reader)?);
+    let scrub = wiring.start_scrub(mirrors)?;
+    let backup = wiring.start_backup(log_reader)?;
 
-    let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
+    let (to_protocol, from_replica) = replica_queue::channel();
+    let (to_replica, from_protocol) = mpsc::unbounded_channel();
     let protocol = EtcdProtocolIo::new(protocol, peers_file, clock, wiring.protocol_outputs(to_replica, peer_events));
     let (replica, replica_stopped) = wiring.start_replica(replica, data_repair.is_some(), clients, to_protocol, from_protocol)?;
 
@@ -180,13 +190,15 @@ fn start(
 
 impl Wiring<'_> {
     fn start_space_monitor(&self) -> io::Result<(SpaceMonitorGuard, SpaceController)> {
-        let (member, journal) = (&self.member, self.journal.clone());
+        let member = &self.member;
+        let journal = self.journal.clone();
         let guard = self.space.start(member.status.integrity().space_reporter(), move |event, text| journal.warn(event, text))?;
         Ok((guard, SpaceController::new(member, self.space.clone(), self.config.alarm_clear_delay)))
     }
 
     fn start_scrub(&self, mirrors: Vec<Mirror>) -> io::Result<ScrubHandle> {
-        let (integrity, snapshots) = (self.member.status.integrity().clone(), self.member.snapshots.clone());
+        let integrity = self.member.status.integrity().clone();
+        let snapshots = self.member.snapshots.clone();
         let mut files = MemberFiles {
             root: self.root.clone(),
             mirrors,
@@ -196,7 +208,8 @@ impl Wiring<'_> {
             data_dir: self.config.data_dir.clone(),
             is_only_copy: false,
         };
-        let (shared, journal) = (self.member.transport.shared.clone(), self.journal.clone());
+        let shared = self.member.transport.shared.clone();
+        let journal = self.journal.clone();
         let record = move |event, text| journal.record(event, text);
         runtime::scrub::start(self.config.scrub, integrity, record, move |scrubber| {
             files.scrub(scrubber, shared.known_members.member_count() == 1)
@@ -205,7 +218,9 @@ impl Wiring<'_> {
 
     fn start_backup(&self, log: LogReader) -> io::Result<Option<BackupGuard>> {
         let (Some(backup), member) = (&self.backup, &self.member) else { return Ok(None) };
-        let (facts, needs, status) = (backup.clone(), backup.clone(), member.status.clone());
+        let facts = backup.clone();
+        let needs = backup.clone();
+        let status = member.status.clone();
         member.status.integrity().report_backup(move || facts.facts());
         // A disk that is running full takes precedence.
         let needs = move || {
@@ -282,7 +297,8 @@ impl Wiring<'_> {
         let publisher = Publisher::default();
         let housekeeping = Housekeeping::new(dispatcher, replica.machine().applied(), options);
         let streams = Streams::new(clients.watches, self.member.metrics.clone());
-        let (outputs, audit) = (self.replica_outputs(to_protocol), self.member.audit.clone());
+        let outputs = self.replica_outputs(to_protocol);
+        let audit = self.member.audit.clone();
         let task = ReplicaLoop::new(replica, housekeeping, startup, publisher, clock, streams, outputs, audit);
         let inputs = ReplicaInputs { protocol: from_protocol, requests: clients.requests };
 

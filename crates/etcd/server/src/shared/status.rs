@@ -90,7 +90,8 @@ struct StatusState {
 impl SharedStatus {
     pub(crate) fn new(status: Status, revision: i64) -> SharedStatus {
         let (leadership, _) = watch::channel(Leadership::of(&status, None));
-        let (leader_history, last_indexes) = (LeaderHistory::default(), SmallMap::new());
+        let leader_history = LeaderHistory::default();
+        let last_indexes = SmallMap::new();
         let inner = StatusState {
             status,
             revision,

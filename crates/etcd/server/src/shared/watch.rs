@@ -62,7 +62,8 @@ pub(crate) struct WatchReceivers {
 
 impl WatchHandle {
     pub(crate) fn new() -> (WatchHandle, WatchReceivers) {
-        let ((commands, commands_rx), (consumed, consumed_rx)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+        let (commands, commands_rx) = mpsc::unbounded_channel();
+        let (consumed, consumed_rx) = mpsc::unbounded_channel();
         let receivers = WatchReceivers { commands: commands_rx, consumed: consumed_rx };
         (WatchHandle { commands, consumed, last_stream_id: Arc::default() }, receivers)
     }

@@ -103,7 +103,8 @@ async fn ensure_not_bootstrapped(config: &Config, me: Identity, client: &HttpCli
 
     loop {
         for (member, query) in pending.iter_mut().filter(|(_, query)| query.task.is_none()) {
-            let (client, urls) = (client.clone(), member.peer_urls.clone());
+            let client = client.clone();
+            let urls = member.peer_urls.clone();
             let own_urls = config.initial_advertise_peer_urls.clone();
             // A peer with data must be able to say so within the first round.
             let path = if query.verdict == PeerVerdict::Undecided { MEMBERS_WAIT } else { MEMBERS };
@@ -340,7 +341,8 @@ mod tests {
     fn peer_whose_read_times_out_has_not_lost_its_quorum() {
         let headers = [("x-etcd-cluster-id", "c1"), ("x-quorate-has-data", "true")];
         let headers = headers.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
-        let (url, me) = (Url::parse("http://127.0.0.1:2380").unwrap(), Identity::of(0xc1, NodeId(1)));
+        let url = Url::parse("http://127.0.0.1:2380").unwrap();
+        let me = Identity::of(0xc1, NodeId(1));
         let verdict = interpret_response(&url, &HeaderMap::from_iter(headers), b"etcdserver: request timed out\n", me, &[]);
         assert_eq!(verdict, PeerVerdict::Undecided);
     }

@@ -53,7 +53,8 @@ pub(crate) fn open(
     }
 
     let reading = format!("reading the log in {}", config.wal_dir.as_ref().unwrap_or(&config.data_dir).display());
-    let (mut directories, mut mirrors) = (member_dirs(), Vec::new());
+    let mut directories = member_dirs();
+    let mut mirrors = Vec::new();
 
     // A mirror keeps a copy of the metadata files in memory, from which the scrub rewrites a corrupt one.
     for disk in [&mut directories.data].into_iter().chain(directories.log.as_mut().map(|log| &mut log.disk)) {

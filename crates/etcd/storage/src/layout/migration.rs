@@ -90,7 +90,8 @@ fn execute(step: Step, data_dir: &Path) -> io::Result<()> {
 /// Mount points and lower overlay layers cannot be renamed, and moving a relative symlink would break it. These stay in place and
 /// are linked from `member`.
 fn move_into_member(data_dir: &Path, name: &str) -> io::Result<()> {
-    let (from, to) = (data_dir.join(name), data_dir.join(MEMBER).join(etcd_name(name)));
+    let from = data_dir.join(name);
+    let to = data_dir.join(MEMBER).join(etcd_name(name));
     let link = || symlink(Path::new("..").join(name), &to);
     if from.is_dir() && fs::read_link(&from).is_ok_and(|target| target.is_relative()) {
         return link();

@@ -21,8 +21,11 @@ const GUARD_TEXT: &[u8] = b"This is a Quorate data directory. Run `quorate to-et
 impl Layout {
     /// Moves the data file away from `member/snap/db`, or back. The caller must hold the directory lock.
     pub fn set_relocated(&self, relocate: bool) -> io::Result<()> {
-        let (snap, wal) = (self.root.join("snap"), self.root.join("wal"));
-        let (usual, relocated, guard) = (snap.join("db"), snap.join(DATA_FILE), wal.join(GUARD_SEGMENT));
+        let snap = self.root.join("snap");
+        let wal = self.root.join("wal");
+        let usual = snap.join("db");
+        let relocated = snap.join(DATA_FILE);
+        let guard = wal.join(GUARD_SEGMENT);
         match (self.is_relocated()?, relocate) {
             (false, true) => {
                 write_synced(&guard, GUARD_TEXT)?;

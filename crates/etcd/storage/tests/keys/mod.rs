@@ -26,7 +26,8 @@ pub(crate) fn command(rng: &mut Rng, number: u64, revision: i64) -> Command {
     match rng.below(30) {
         0..=19 => Command::Put(put(rng, number)),
         20..=22 => {
-            let (a, b) = (key(rng), key(rng));
+            let a = key(rng);
+            let b = key(rng);
             Command::DeleteRange(DeleteRangeRequest { key: a, range_end: b, prev_kv: false })
         }
         23..=24 => {
@@ -69,7 +70,8 @@ pub(crate) fn observable_state<V: ValueStore>(machine: &Keyspace<V>) -> Vec<Keys
     }
     if let Ok(KeyspaceResponse::Status(mut status)) = read(Query::Status) {
         // These sizes are member-local estimates.
-        (status.db_size, status.db_size_in_use) = (0, 0);
+        status.db_size = 0;
+        status.db_size_in_use = 0;
         responses.push(Ok(KeyspaceResponse::Status(status)));
     }
     responses

@@ -18,7 +18,9 @@ pub(crate) fn buckets(store: &AuthStore) -> [EncodedBucket; 3] {
         (name.to_vec(), authpb::Role { name: name.clone(), key_permission }.encode_to_vec())
     };
     let user = |(name, user): (&Bytes, &User)| {
-        let (name, password, roles) = (name.clone(), user.password.0.clone(), user.roles.clone());
+        let name = name.clone();
+        let password = user.password.0.clone();
+        let roles = user.roles.clone();
         let options = user.no_password.map(|no_password| authpb::UserAddOptions { no_password });
         (name.to_vec(), authpb::User { name, password, roles, options }.encode_to_vec())
     };

@@ -316,7 +316,8 @@ mod tests {
     #[test]
     fn key_rows_round_trip() {
         let at = Revision::new(300, 1);
-        let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
+        let key = Bytes::from_static(b"k");
+        let value = Bytes::from_static(b"v");
         let put = keyspace::KeyValue { key: key.clone(), value, create_revision: 2, mod_revision: 300, version: 2, lease: -1 };
         for change in [KeyChange::Put(put), KeyChange::Delete { key }] {
             let mut row = Vec::new();

@@ -97,7 +97,8 @@ pub(super) fn encode(auth_request: &AuthRequest, request: &mut InternalRaftReque
         AuthRequest::Disable => request.auth_disable = Some(AuthDisableRequest {}),
         AuthRequest::Status => request.auth_status = Some(AuthStatusRequest {}),
         AuthRequest::Authenticate { user, token } => {
-            let (name, simple_token) = (user.clone(), token.clone());
+            let name = user.clone();
+            let simple_token = token.clone();
             request.authenticate = Some(InternalAuthenticateRequest { name, password: Bytes::new(), simple_token });
         }
         AuthRequest::UserAdd { name, password, no_password } => {
@@ -111,7 +112,8 @@ pub(super) fn encode(auth_request: &AuthRequest, request: &mut InternalRaftReque
         AuthRequest::UserDelete { name } => request.auth_user_delete = named(name),
         AuthRequest::UserGet { name } => request.auth_user_get = named(name),
         AuthRequest::UserChangePassword { name, password } => {
-            let (name, hashed_password) = (name.clone(), hashed(password.as_ref()));
+            let name = name.clone();
+            let hashed_password = hashed(password.as_ref());
             request.auth_user_change_password = Some(LoggedChangePassword { name, password: Bytes::new(), hashed_password });
         }
         AuthRequest::UserGrantRole { user, role } => {
@@ -130,7 +132,9 @@ pub(super) fn encode(auth_request: &AuthRequest, request: &mut InternalRaftReque
             request.auth_role_grant_permission = Some(LoggedGrantPermission { role: name.clone(), permission });
         }
         AuthRequest::RoleRevokePermission { name, key, range_end } => {
-            let (role, key, range_end) = (name.clone(), key.clone(), range_end.clone());
+            let role = name.clone();
+            let key = key.clone();
+            let range_end = range_end.clone();
             request.auth_role_revoke_permission = Some(LoggedRevokePermission { role, key, range_end });
         }
     }

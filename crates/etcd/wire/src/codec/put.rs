@@ -87,7 +87,8 @@ pub(super) fn decode(data: &Bytes) -> Option<(u64, Option<Caller>, PutRequest)> 
         return None;
     }
     let mut header = reader.message()?;
-    let (mut id, mut caller) = (0, Caller::default());
+    let mut id = 0;
+    let mut caller = Caller::default();
     while !header.is_empty() {
         match header.byte()? {
             0x08 => id = header.varint()?,

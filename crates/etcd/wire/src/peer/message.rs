@@ -148,7 +148,8 @@ fn parse(data: impl Buf + AsRef<[u8]>) -> Result<pb::Message, Malformed> {
 }
 
 fn received(remote: NodeId, message: pb::Message) -> Result<ReceivedMessage, Malformed> {
-    let (from, to) = (NodeId(message.from()), NodeId(message.to()));
+    let from = NodeId(message.from());
+    let to = NodeId(message.to());
     if message.r#type() == kind::HEARTBEAT && from.0 == 0 && to.0 == 0 {
         return Ok(ReceivedMessage::LinkHeartbeat);
     }
@@ -207,7 +208,8 @@ fn body(message: pb::Message) -> Result<Option<Body>, Malformed> {
 }
 
 fn append(message: pb::Message, previous: Position) -> Result<Body, Malformed> {
-    let (term, commit) = (message.term(), message.commit());
+    let term = message.term();
+    let commit = message.commit();
     let mut entries = Vec::with_capacity(message.entries.len());
     let mut preceding = previous;
     for entry in message.entries {

@@ -40,7 +40,8 @@ impl PlanCommand {
         options.push("--yes".to_owned());
 
         let operands = || std::iter::once(args.archive.url.as_bytes()).chain(selection.prefixes.iter().map(Vec::as_slice));
-        let (quoted, options) = (operands().map(quote).collect::<Vec<_>>().join(" "), options.join(" "));
+        let quoted = operands().map(quote).collect::<Vec<_>>().join(" ");
+        let options = options.join(" ");
         let line = if operands().any(|operand| operand.starts_with(b"-")) {
             format!("quorate backup recover {options} -- {quoted}")
         } else {

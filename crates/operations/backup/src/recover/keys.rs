@@ -94,7 +94,8 @@ impl Recovery for KeyRecovery<'_> {
     }
 
     fn plan(&mut self, overwrite: bool) -> Result<Report> {
-        let (mut plan, mut guards) = (Report::default(), Vec::new());
+        let mut plan = Report::default();
+        let mut guards = Vec::new();
         self.for_each_batch(|batch| {
             for (archived, current) in batch.iter().zip(self.read_current(batch)?) {
                 let (category, guard) = match current {

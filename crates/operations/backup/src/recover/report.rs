@@ -173,7 +173,8 @@ impl Report {
     pub(super) fn json(&self) -> Value {
         let mut groups = json!({});
         for (category, Group { names, counter_writes }) in &self.0 {
-            let (field, sample) = (category.labels().0, &names[..names.len().min(SAMPLE_NAMES_MAX)]);
+            let field = category.labels().0;
+            let sample = &names[..names.len().min(SAMPLE_NAMES_MAX)];
             groups[field] = json!({"count": names.len(), "sample": sample, "names": names});
             if *counter_writes > 0 {
                 groups[field]["writes"] = (*counter_writes).into();

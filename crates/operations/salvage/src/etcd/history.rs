@@ -79,7 +79,9 @@ impl History {
         let applied = if history.is_head_lost { log.last.max(1) } else { history.head.applied.index };
         if !history.is_complete() && covers(log, 1, applied) {
             // The WAL was never compacted, so replaying it from the start recovers everything.
-            (history.head, history.is_head_lost, history.has_all_leases) = (initial_head(), false, true);
+            history.head = initial_head();
+            history.is_head_lost = false;
+            history.has_all_leases = true;
             (history.lease_ttls, history.changes, history.unknown) = Default::default();
         }
         Ok(history)
@@ -131,7 +133,8 @@ impl History {
     fn choose_commit(&mut self, file: &mut DataFileSurvey, log: &LogSurvey) -> Option<SurveyedCommit> {
         let mut last = file.last_commit();
         if let Some(head) = last.as_mut().and_then(|commit| commit.head.take()) {
-            (self.head, self.is_head_lost) = (head, false);
+            self.head = head;
+            self.is_head_lost = false;
             return last;
         }
         let mut earlier = file.search_commit();

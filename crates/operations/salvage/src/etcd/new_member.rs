@@ -78,7 +78,8 @@ pub(super) fn create(
     for (&id, &ttl) in lease_ttls {
         row::lease_frame(id, &encoded(|out| row::encode_lease(LeaseTerms { ttl, remaining_ttl: 0 }, out)), &mut preamble);
     }
-    let (mut failure, checksum) = (None, Cell::new(0));
+    let mut failure = None;
+    let checksum = Cell::new(0);
     let frames = changes
         .map_while(|change| change.map_err(|error| failure = Some(error)).ok())
         .map(|(at, change)| encoded(|out| row::change_frame(at, &encoded(|out| row::encode_change(&change, out)), out)));
@@ -109,7 +110,8 @@ enum KeyState {
 
 /// Lists the lost and uncertain keys, and compacts `head` so that no read needs a lost value. Returns each key's last lost change.
 fn report_losses(replay: &mut Replay, head: &mut SnapshotHead) -> BTreeMap<Bytes, Revision> {
-    let (mut states, mut last_lost) = (BTreeMap::new(), BTreeMap::new());
+    let mut states = BTreeMap::new();
+    let mut last_lost = BTreeMap::new();
     // The empty key ends a gap in the revisions, and is no client's.
     for (at, change) in replay.machine.values().scan(Revision::default()).filter(|(_, change)| !change.key().is_empty()) {
         let key = Bytes::copy_from_slice(change.key());

@@ -29,7 +29,8 @@ pub(super) struct Snapshot {
 impl Snapshot {
     pub(super) fn parse(body: &Bytes) -> Snapshot {
         let preamble = preamble_length(body).map(|length| body.slice(..length));
-        let (root, mut nodes) = (preamble.as_ref().map(Bytes::len), BTreeMap::new());
+        let root = preamble.as_ref().map(Bytes::len);
+        let mut nodes = BTreeMap::new();
         let mut at = root.unwrap_or(0);
         while at < body.len() {
             let path = if Some(at) == root { Some("") } else { path_at(&body[at..]) };
@@ -58,7 +59,8 @@ impl Snapshot {
             }
         }
         let restore = |preamble: Bytes| {
-            let (zxid, end) = (Bytes::copy_from_slice(&position.zxid().to_be_bytes()), Bytes::from_static(b"\0\0\0\x01/"));
+            let zxid = Bytes::copy_from_slice(&position.zxid().to_be_bytes());
+            let end = Bytes::from_static(b"\0\0\0\x01/");
             Tree::restore_with(Settings::default(), &mut [zxid, preamble].into_iter().chain(nodes.values().cloned()).chain([end]))
         };
         self.preamble.clone().and_then(|preamble| restore(preamble).ok()).map_or_else(|| restore(Bytes::from_static(&[0; 8])), Ok)
@@ -87,7 +89,8 @@ fn node_length(bytes: &Bytes, path: &str) -> Option<usize> {
     reader.buffer().ok()?;
     let acl = reader.long().ok()?;
     let end = reader.offset() + STAT_BYTES;
-    let (czxid, mzxid) = (reader.long().ok()?, reader.long().ok()?);
+    let czxid = reader.long().ok()?;
+    let mzxid = reader.long().ok()?;
     let pzxid = i64::from_be_bytes(*bytes.get(..end)?.last_chunk()?);
     (acl != 0 && i32::try_from(acl).is_ok() && (0..=mzxid.min(pzxid)).contains(&czxid)).then_some(end)
 }

@@ -42,7 +42,8 @@ impl Gap {
 
 impl Replay {
     pub(super) fn run(tree: Tree, survey: &Survey) -> Result<Replay> {
-        let (base, uses_acls) = (tree.applied(), tree.has_restricted_nodes());
+        let base = tree.applied();
+        let uses_acls = tree.has_restricted_nodes();
         let (gaps, expected, unapplied) = Default::default();
         let mut replay =
             Replay { tree, gaps, end: base, digest_matches: None, uncertain_upto: None, expected, unapplied, uses_acls };
@@ -51,7 +52,8 @@ impl Replay {
         for (&position, payload) in survey.log.transactions.iter().filter(|(position, _)| **position > base) {
             let txn =
                 txn::decode(payload).map_err(|error| anyhow!("cannot replay transaction {:#x}: {error}", position.zxid()))?;
-            let (previous, matched) = (replay.end, replay.digest_matches);
+            let previous = replay.end;
+            let matched = replay.digest_matches;
             replay.apply(txn)?;
             // Zxids do not reveal a gap before a new epoch.
             let hides_gap = position.epoch > previous.epoch
@@ -84,7 +86,9 @@ impl Replay {
     pub(super) fn distrust(&mut self, snapshot: Position, verified: Replay) {
         self.expect_paths(verified.tree.paths("/").iter().map(String::as_str), snapshot);
         self.gaps = verified.gaps;
-        (self.uncertain_upto, self.uses_acls, self.digest_matches) = (self.uncertain_upto.max(Some(snapshot)), true, None);
+        self.uncertain_upto = self.uncertain_upto.max(Some(snapshot));
+        self.uses_acls = true;
+        self.digest_matches = None;
     }
 
     /// Records nodes that seem to have existed at `position`.
@@ -146,7 +150,8 @@ impl Replay {
     }
 
     fn apply(&mut self, mut txn: Txn) -> Result<()> {
-        let (position, previous) = (txn.header.position, self.end);
+        let position = txn.header.position;
+        let previous = self.end;
         let digest = txn.digest.filter(|digest| digest.version == TreeDigest::VERSION);
         let mut changes = match txn.change {
             Change::Multi(changes) => changes,
@@ -206,7 +211,8 @@ impl Replay {
 
     /// A client that resumed its session would assume that its locks and watches are intact.
     fn close_sessions(&mut self, warnings: &mut Vec<String>) {
-        let (sessions, nodes) = (self.tree.sessions().len(), self.tree.node_count());
+        let sessions = self.tree.sessions().len();
+        let nodes = self.tree.node_count();
         self.tree.close_sessions();
         if sessions > 0 {
             let deleted = nodes - self.tree.node_count();

@@ -47,7 +47,8 @@ impl LeadershipEndEvidence<'_> {
 
     /// Detects a leader that repeatedly lost and regained contact with its peers, before or after it was replaced.
     pub(super) fn flapping_link(&self) -> Option<LeadershipLossCause> {
-        let (leader, lost_at) = (self.leader_name(), self.outage_start?);
+        let leader = self.leader_name();
+        let lost_at = self.outage_start?;
         let periods = leader_period::all(self.journals);
         let ends = periods.iter().skip(1).map(|next| next.at).chain([Timestamp::MAX]);
         let nearby =

@@ -121,7 +121,8 @@ fn outage_starts_when_the_quorum_is_lost() {
     let start =
         |members: &[MemberJournal<'_>]| cause(members).outage_start.expect("outage start is known").strftime("%S").to_string();
     // The loss of one follower costs no quorum.
-    let (m2, m3) = ([silent(12)], [(57, REFUSED.1), elected]);
+    let m2 = [silent(12)];
+    let m3 = [(57, REFUSED.1), elected];
     let members = [("m1", &[WON_TERM_2][..]), ("m2", &m2), ("m3", &m3)];
     assert_eq!(start(&members), "57");
     // Heartbeats that TCP delivers after the repair do not end an outage.

@@ -50,7 +50,8 @@ struct MemberMemory {
 
 async fn run(options: &FillArgs, servers: &Servers) -> Result<String> {
     let usage = || servers.processes.iter().map(|(_, pid)| Usage::of(*pid).unwrap_or_default()).collect::<Vec<_>>();
-    let (empty, start) = (usage(), Instant::now());
+    let empty = usage();
+    let start = Instant::now();
     write(options, servers).await?;
     let elapsed = start.elapsed();
     tokio::time::sleep(SETTLE_TIME).await;

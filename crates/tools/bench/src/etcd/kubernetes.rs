@@ -85,7 +85,8 @@ async fn run(options: &KubernetesArgs, servers: &Servers) -> Result<(LoadResult,
     let bar = progress(options.total);
     let meter = UsageMeter::start(&servers.processes);
     let stats = drive(controllers, options.total, progress_callback(&bar)).await?;
-    let (expected, ended) = (shared.changes.get() * u64::from(options.apiservers), Instant::now());
+    let expected = shared.changes.get() * u64::from(options.apiservers);
+    let ended = Instant::now();
     while shared.events_received.get() < expected {
         if ended.elapsed() > WATCH_DRAIN_TIMEOUT {
             bail!("watchers received only {} of {expected} events", shared.events_received.get());
@@ -128,7 +129,8 @@ async fn start_controllers(
             let (key, range_end) = range(kind);
             WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() }
         };
-        let (mut stream, shared) = (ClientWatchStream::with_watchers(connection, KINDS.map(watch).into()).await?, shared.clone());
+        let mut stream = ClientWatchStream::with_watchers(connection, KINDS.map(watch).into()).await?;
+        let shared = shared.clone();
         tokio::task::spawn_local(async move {
             while let Ok(Some(response)) = stream.next().await {
                 shared.events_received.update(|events_received| events_received + response.events.len() as u64);
@@ -212,7 +214,8 @@ struct Object {
 
 impl Object {
     fn new(number: u32) -> Object {
-        let (kind, ordinal) = (KINDS[number as usize % KINDS.len()], number as usize / KINDS.len());
+        let kind = KINDS[number as usize % KINDS.len()];
+        let ordinal = number as usize / KINDS.len();
         let key = format!("{PREFIX}{kind}/namespace-{}/object-{number}", number % 20).into();
         Object { key, bytes: OBJECT_SIZES_KIB[ordinal % OBJECT_SIZES_KIB.len()] << 10, revision: 0 }
     }

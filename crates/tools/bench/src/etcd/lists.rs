@@ -62,7 +62,8 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
     let listed_keys = u64::from(options.megabytes) * 1_000_000 / LISTED_VALUE_BYTES as u64;
     fill(&connections, listed_keys, clients.key_size, &Values::of_size(LISTED_VALUE_BYTES), BATCH, &progress(listed_keys))
         .await?;
-    let (value, bar) = (Bytes::from(vec![b'x'; clients.value_size]), progress(2 * options.total));
+    let value = Bytes::from(vec![b'x'; clients.value_size]);
+    let bar = progress(2 * options.total);
     let put = async |duration_min: Duration| {
         let writer = |index: usize| Writer {
             client: keys::client(&connections[index % connections.len()]),
@@ -71,7 +72,9 @@ async fn run(options: &ListArgs, servers: &Servers) -> Result<(LoadResult, LoadR
             key_size: clients.key_size,
             value: value.clone(),
         };
-        let (meter, start, mut stats) = (UsageMeter::start(&servers.processes), Instant::now(), RequestStats::default());
+        let meter = UsageMeter::start(&servers.processes);
+        let start = Instant::now();
+        let mut stats = RequestStats::default();
         loop {
             let schedule = options.rate.map(|rate| (Instant::now(), rate));
             let writers = (0..clients.clients as usize).map(|index| Scheduled { client: writer(index), schedule }).collect();

@@ -25,7 +25,8 @@ pub(super) async fn measure(options: &FillArgs) -> Result<String> {
     let mut servers = start_cluster(options, 3).await?;
     let elapsed = run(options, &mut servers).await;
     servers.shutdown().await;
-    let (seconds, bytes) = (elapsed?.as_secs_f64(), keyspace_bytes(options));
+    let seconds = elapsed?.as_secs_f64();
+    let bytes = keyspace_bytes(options);
     if options.servers.output.is_json_for_etcd() {
         let peer = implementation_name(&options.servers);
         let object = json!({"load": "replace", "peer": peer, "keys": options.keys, "keyspace_bytes": bytes, "serves_s": seconds});
@@ -41,7 +42,8 @@ async fn run(options: &FillArgs, servers: &mut Servers) -> Result<Duration> {
     write(options, servers).await?;
     tokio::time::sleep(SETTLE_TIME).await;
     let cluster = servers.cluster.as_mut().expect("cluster is local");
-    let (endpoints, leader) = (cluster.endpoints(), cluster.wait_healthy().await?);
+    let endpoints = cluster.endpoints();
+    let leader = cluster.wait_healthy().await?;
     let replaced = (leader + 1) % endpoints.len();
     let connection = Connection::open(&Target::anonymous(&endpoints[leader])).await?;
     let mut client = ClusterClient::with_origin(connection.clone(), connection.origin());

@@ -52,7 +52,9 @@ async fn run(kind: Kind, options: &KeyWorkloadArgs, servers: &Servers) -> Result
     if filled > 0 {
         fill(&connections, filled, clients.key_size, &Values::of_size(clients.value_size), BATCH, &progress(filled)).await?;
     }
-    let (total, keys, key_size) = (options.total, options.keys, clients.key_size);
+    let total = options.total;
+    let keys = options.keys;
+    let key_size = clients.key_size;
     let workload = crate::load::etcd::RequestWorkload {
         kind,
         clients: clients.clients,

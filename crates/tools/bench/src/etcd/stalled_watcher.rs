@@ -57,7 +57,8 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<[LoadResult; 2]> 
     let value = Bytes::from(vec![b'x'; clients.value_size]);
     let puts_per_round = (options.total / (2 * ROUNDS)).max(1);
     let bar = progress(options.total);
-    let (mut baseline, mut stalled) = (Vec::new(), Vec::new());
+    let mut baseline = Vec::new();
+    let mut stalled = Vec::new();
     for round in 0..2 * ROUNDS {
         let mut streams = Vec::new();
         if round % 2 == 1 {

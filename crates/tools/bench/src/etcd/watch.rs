@@ -55,7 +55,8 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<String> {
     };
     let writers = (0..clients.clients as usize).map(|index| Scheduled { client: writer(index), schedule }).collect();
     let bar = progress(options.total);
-    let (put_meter, event_meter) = (UsageMeter::start(&servers.processes), UsageMeter::start(&servers.processes));
+    let put_meter = UsageMeter::start(&servers.processes);
+    let event_meter = UsageMeter::start(&servers.processes);
     let puts = put_meter.stop(drive(writers, options.total, progress_callback(&bar)).await?);
     let expected = expected(options);
     while stats.received() < expected {
@@ -83,7 +84,8 @@ async fn run(options: &WatchArgs, servers: &Servers) -> Result<String> {
 
 /// The total number of events that the watchers should receive.
 fn expected(options: &WatchArgs) -> u64 {
-    let (watchers, total) = (u64::from(options.watchers), options.total);
+    let watchers = u64::from(options.watchers);
+    let total = options.total;
     let per_key = |count: u64, key: u64| count / options.keys + u64::from(key < count % options.keys);
     (0..options.keys.min(watchers)).map(|key| per_key(watchers, key) * per_key(total, key)).sum()
 }

@@ -89,7 +89,8 @@ mod tests {
 
     #[tokio::test]
     async fn measurements_separate_acknowledged_and_failed_writes() {
-        let (origin, ms) = (Instant::now(), Duration::from_millis);
+        let origin = Instant::now();
+        let ms = Duration::from_millis;
         let at = |offset| origin + ms(offset);
         let (sender, receiver) = mpsc::unbounded_channel();
         for (key, member, sent, completed, result) in [

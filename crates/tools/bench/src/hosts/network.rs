@@ -134,7 +134,10 @@ impl Network {
 
     async fn add_host(&self, index: usize) -> Result<()> {
         let host = self.hosts[index];
-        let (dir, name, peer_ip, client_ip) = (self.dir.clone(), host.name(), host.peer_ip(), host.client_ip());
+        let dir = self.dir.clone();
+        let name = host.name();
+        let peer_ip = host.peer_ip();
+        let client_ip = host.client_ip();
         let commands = format!(
             "address add {peer_ip} dev eth0\naddress add {client_ip}/24 dev eth0\nroute add default via {ROUTER} src {peer_ip}\n"
         );

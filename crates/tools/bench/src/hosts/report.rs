@@ -28,7 +28,8 @@ impl Report {
             }
         }
         let total = |count: fn(&Measurements) -> usize| self.0.iter().flat_map(|(_, result)| result).map(count).sum::<usize>();
-        let (lost, acknowledged) = (total(|run| run.lost_writes), total(|run| run.acknowledged_writes));
+        let lost = total(|run| run.lost_writes);
+        let acknowledged = total(|run| run.acknowledged_writes);
         text + &format!("\n{lost} of {acknowledged} acknowledged writes were lost.\n")
     }
 
@@ -61,7 +62,8 @@ impl Report {
 /// One line of progress output.
 pub(super) fn summary(run: Run, result: &RunResult) -> String {
     result.as_ref().map_or_else(String::clone, |measurements| {
-        let (cell, recovery) = (cell(run.scenario, measurements), recovery(measurements).unwrap_or_else(|| "none".to_owned()));
+        let cell = cell(run.scenario, measurements);
+        let recovery = recovery(measurements).unwrap_or_else(|| "none".to_owned());
         let errors: Vec<String> =
             measurements.write_errors.iter().map(|(error, count)| format!("; {count} x {error:?}")).collect();
         format!("{cell}; recovery {recovery}; median write {} ms{}", measurements.median_write_ms, errors.concat())

@@ -86,7 +86,8 @@ impl Testbed {
         if measurements.leader_changes() == 0
             && let Some((after, before)) = self.snapshots_sent(first_leader).await?.zip(snapshots_before)
         {
-            let (sent, rounds) = (after.saturating_sub(before), measurements.rounds.len());
+            let sent = after.saturating_sub(before);
+            let rounds = measurements.rounds.len();
             if sent < rounds as u64 {
                 bail!("the leader sent only {sent} snapshots in {rounds} rounds");
             }
@@ -97,7 +98,8 @@ impl Testbed {
     }
 
     async fn rounds(&mut self, end: Instant, failures_max: u32) -> Result<Measurements> {
-        let (mut rounds, mut periods) = (Vec::new(), Vec::new());
+        let mut rounds = Vec::new();
+        let mut periods = Vec::new();
         // Each round starts where the previous one ended, so that no election is missed.
         let mut start = Instant::now();
         self.impair(end).await?;
@@ -174,7 +176,8 @@ impl Testbed {
             Scenario::Mute => return self.partition(|(from, _)| from == leader).await,
             Scenario::QuorumLoss => return self.partition(|link| !touches(followers[0])(link)).await,
             Scenario::LeaseTrap => {
-                let (bridge, isolated) = (touches(followers[0]), touches(followers[3]));
+                let bridge = touches(followers[0]);
+                let isolated = touches(followers[3]);
                 return self.partition(|link| isolated(link) || touches(leader)(link) && !bridge(link)).await;
             }
             Scenario::Kill | Scenario::ProxyKill => {
@@ -229,7 +232,8 @@ impl Testbed {
 
     async fn wait_for_failover(&mut self, timeout: Duration) -> bool {
         // A quorum must serve: in a partial partition, a leader that is deposed at once can still acknowledge a write.
-        let (quorum, since) = (self.member_count / 2 + 1, Instant::now() + SIGNAL_GRACE_PERIOD);
+        let quorum = self.member_count / 2 + 1;
+        let since = Instant::now() + SIGNAL_GRACE_PERIOD;
         let has_leader = self.history.wait_for_members(quorum, since, timeout).await.is_some();
         if has_leader {
             sleep(HOLD).await;

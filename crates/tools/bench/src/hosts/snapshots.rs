@@ -30,7 +30,8 @@ pub(super) fn settings(server: FailoverServerKind) -> &'static [&'static str] {
 }
 
 pub(super) async fn fill(cluster: &FailoverTestCluster) -> Result<()> {
-    let (address, value) = (&cluster.client_addresses()[0], Bytes::from(vec![b'x'; VALUE_BYTES]));
+    let address = &cluster.client_addresses()[0];
+    let value = Bytes::from(vec![b'x'; VALUE_BYTES]);
     match cluster {
         FailoverTestCluster::Etcd(_) => puts::fill(address, VALUES, value).await,
         FailoverTestCluster::ZooKeeper(_) => creates::fill(address, VALUES, value).await,

@@ -93,7 +93,8 @@ async fn measure_member(cluster: &FailoverTestCluster, member: usize, name: &str
 
     let alone = measure_beside(&server, None, options.seconds).await?;
     let measured = |[read_p99_ms, write_p99_ms]: [f64; 2]| {
-        let (read_ratio, write_ratio) = (read_p99_ms / alone[0], write_p99_ms / alone[1]);
+        let read_ratio = read_p99_ms / alone[0];
+        let write_ratio = write_p99_ms / alone[1];
         Outcome::Measured(Latencies { read_p99_ms, write_p99_ms, read_ratio, write_ratio })
     };
 

@@ -100,7 +100,8 @@ impl Client {
             return self.upload_slowly().await;
         }
 
-        let (value, is_write) = (noise.value(), matches!(noise, Noise::SmallWrites | Noise::LargeWrites));
+        let value = noise.value();
+        let is_write = matches!(noise, Noise::SmallWrites | Noise::LargeWrites);
         let clients = if value.len() == LARGE_BYTES { LARGE_IN_FLIGHT } else { SMALL_IN_FLIGHT };
         let result = match self {
             Client::Etcd(connection, _) => {

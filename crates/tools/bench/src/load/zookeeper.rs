@@ -50,7 +50,8 @@ impl ClientWorkload {
         progress: ProgressCallback,
     ) -> Result<()> {
         let mut in_flight: VecDeque<Instant> = VecDeque::with_capacity(self.window);
-        let (mut sent, mut completed) = (0, 0);
+        let mut sent = 0;
+        let mut completed = 0;
         let mut out = BytesMut::new();
         while completed < self.count {
             let now = Instant::now();

@@ -74,7 +74,8 @@ pub(super) async fn run(
             value: value.clone(),
             seed: options.random_values.then_some((index as u64) << 32),
         };
-        let (stats, progress) = (Rc::clone(&stats), progress_callback(bar));
+        let stats = Rc::clone(&stats);
+        let progress = progress_callback(bar);
         running.push(tasks.spawn_local(async move { requests.run(client.raw(), &stats, progress).await.map(|()| client) }));
     }
     let mut clients = Vec::new();

@@ -46,9 +46,11 @@ impl Ensemble {
         let shared: String = tls_lines.chain(extra_lines.iter().copied()).flat_map(|line| [line, "\n"]).collect();
         let mut members = Vec::new();
         for (i, member) in layout.members.iter().enumerate() {
-            let (name, data) = (format!("z{}", i + 1), dir.join(format!("z{}", i + 1)));
+            let name = format!("z{}", i + 1);
+            let data = dir.join(format!("z{}", i + 1));
             let config = dir.join(format!("{name}.cfg"));
-            let (ip, port) = (member.client_ip, member.client_port);
+            let ip = member.client_ip;
+            let port = member.client_port;
             let mut text = format!(
                 "dataDir={}\nclientPort={port}\nclientPortAddress={ip}\ntickTime={tick_time}\ninitLimit=10\nsyncLimit={sync_limit}\n\
                  maxClientCnxns=0\nadmin.enableServer=false\n4lw.commands.whitelist=*\n{shared}",
@@ -158,7 +160,8 @@ pub(crate) fn program(kind: ZooKeeperServerKind, binary: Option<&Path>) -> Resul
         ZooKeeperServerKind::Java => "zookeeper-3.9.3",
     };
     let missing = || anyhow!("Java ZooKeeper not found ({version}); fetch it with `cargo xtask peers`");
-    let (java, dir) = (peer("java/bin/java").ok_or_else(missing)?, peer(version).ok_or_else(missing)?);
+    let java = peer("java/bin/java").ok_or_else(missing)?;
+    let dir = peer(version).ok_or_else(missing)?;
     let jars = fs::read_to_string(dir.join("classpath")).map_err(|_| missing())?;
     let jars: Vec<String> = jars.lines().map(|jar| dir.join(jar).display().to_string()).collect();
     // Same heap size as in Debian's scripts.

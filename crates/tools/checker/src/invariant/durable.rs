@@ -135,9 +135,12 @@ impl<R: Rules> Checker<R> {
         record.incarnation += 1;
         record.term = recovered.hard_state.epoch;
         record.role = Role::Follower { leader: None };
-        (record.applied, record.snapshot, record.commit) = (applied, applied, applied);
+        record.applied = applied;
+        record.snapshot = applied;
+        record.commit = applied;
         record.synced = synced;
-        (record.hard_state, record.hard_state_synced) = (recovered.hard_state, recovered.hard_state);
+        record.hard_state = recovered.hard_state;
+        record.hard_state_synced = recovered.hard_state;
         record.pending.clear();
         record.committed_at_start.get_or_insert(committed_at_start);
         R::on_start(self, member, recovered);

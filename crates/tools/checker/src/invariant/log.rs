@@ -24,7 +24,8 @@ impl<R: Rules> Checker<R> {
         let Append { after, entries } = append;
         let record = &mut self.members[member];
         let end = record.log.len() as u64;
-        let (is_leader, commit) = (record.is_leader(), record.commit);
+        let is_leader = record.is_leader();
+        let commit = record.commit;
         let base_ordinal = self.histories.ordinal(*after).filter(|&ordinal| {
             ordinal <= end && (ordinal == 0 || self.members[member].log[ordinal as usize - 1].position == *after)
         });

@@ -93,7 +93,8 @@ impl Rules for RaftRules {
         }
         // A write can carry a commit index that covers its own entries. If they are lost in a torn write, the index is clamped.
         let commit = state.hard_state.committed.min(state.last.index);
-        (record.hard_state.committed, record.hard_state_synced.committed) = (commit, commit);
+        record.hard_state.committed = commit;
+        record.hard_state_synced.committed = commit;
         let protocol = &mut record.protocol;
         protocol.reported_applied = state.applied.index;
         protocol.granted_lease = protocol.acknowledged_lease;

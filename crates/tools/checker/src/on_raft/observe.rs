@@ -163,7 +163,8 @@ impl Checker<RaftRules> {
     fn on_role(&mut self, member: usize, now: Instant, term: u64, role: Role) {
         let record = &mut self.members[member];
         let before = (record.term, record.role);
-        (record.term, record.role) = (term, role);
+        record.term = term;
+        record.role = role;
         if term < before.0 {
             let detail = format!("term of member {} regressed from {} to {term}", member + 1, before.0);
             self.violate(Invariant::MonotonicState, detail);

@@ -8,7 +8,8 @@ use consensus::Role;
 impl Checker<RaftRules> {
     pub(super) fn track_raft_states(&self, member: usize, raft: &raft::Raft, states: &mut StateSet) {
         let record = &self.members[member];
-        let (is_leader, configuration) = (record.is_leader(), raft.configuration());
+        let is_leader = record.is_leader();
+        let configuration = raft.configuration();
         let pending = self.changes_after(member, record.commit).next();
         let unapplied = self.changes_after(member, record.protocol.reported_applied).next();
         states.set(RareState::PendingChange, is_leader && pending.is_some_and(|change| change.epoch == record.term));

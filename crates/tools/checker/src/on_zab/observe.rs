@@ -139,7 +139,8 @@ impl Checker<ZabRules> {
         if role != record.role {
             record.protocol.established_epoch = 0;
         }
-        (record.term, record.role) = (epoch, role);
+        record.term = epoch;
+        record.role = role;
         if epoch < before {
             let detail = format!("epoch of member {} regressed from {before} to {epoch}", member + 1);
             self.violate(Invariant::MonotonicState, detail);

@@ -5,7 +5,8 @@ use consensus::{Consensus, HardState, Output, Persist, Role};
 use zab::{Decision, Message, Packet, State, SyncMode, Zab};
 
 pub(super) fn track(outputs: &[Output<Message, Decision>], zab: &Zab, states: &mut StateSet) {
-    let (is_leader, established) = (zab.role() == Role::Leader, zab.established());
+    let is_leader = zab.role() == Role::Leader;
+    let established = zab.established();
     for output in outputs {
         if let Some(step) = sync_step(output, is_leader, *states) {
             *states = states.without(StateSet::ZAB_SYNC);

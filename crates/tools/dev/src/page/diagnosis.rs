@@ -33,7 +33,8 @@ impl Diagnosis {
         self.0.push(receiver);
         tokio::spawn(async move {
             while !sender.is_closed() {
-                let (mut facts, mut requests) = (None, None);
+                let mut facts = None;
+                let mut requests = None;
                 if is_viewed() {
                     requests = client.requests(&url, POLL_TIMEOUT).await;
                     facts = client.facts(&url, POLL_TIMEOUT).await;
@@ -87,7 +88,8 @@ impl Diagnosis {
 
 /// Adds the supervisor's observations, which are more recent than the facts.
 fn with_process_state(mut entry: health::Member, member: &Member) -> health::Member {
-    (entry.id, entry.name) = (member.id.clone(), member.name.clone());
+    entry.id = member.id.clone();
+    entry.name = member.name.clone();
     entry.contact = match member.report {
         _ if member.responsive() => Contact::Responded,
         Some(_) => Contact::TimedOut,
@@ -97,7 +99,8 @@ fn with_process_state(mut entry: health::Member, member: &Member) -> health::Mem
         entry.facts = None;
     }
     if let (Some(facts), Some(report)) = (&mut entry.facts, &member.report) {
-        (facts.leader, facts.term) = (report.leader.clone(), report.term);
+        facts.leader = report.leader.clone();
+        facts.term = report.term;
         // Only ZooKeeper reports a zxid.
         facts.applied = Some(u64::from_str_radix(report.zxid.trim_start_matches("0x"), 16).unwrap_or(report.applied));
     }

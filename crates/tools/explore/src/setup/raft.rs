@@ -108,7 +108,8 @@ impl Explored for Raft {
     }
 
     fn corruptions(member: &MemberView) -> Vec<Action> {
-        let (id, last) = (member.id, member.standing.rank.1.index);
+        let id = member.id;
+        let last = member.standing.rank.1.index;
         let mut kept = vec![0, last.saturating_sub(2), last.saturating_sub(1)];
         kept.dedup();
         kept.into_iter().flat_map(|after| [true, false].map(|has_bound| Action::Corrupt { id, after, has_bound })).collect()

@@ -94,7 +94,8 @@ impl Explored for Zab {
     fn changes(member: &MemberView, view: &ClusterView) -> Vec<Action> {
         let (_, known) = member.standing.memberships.last().expect("a member has a membership");
         let bit = |id: &NodeId| 1u16 << id.0;
-        let (voters, observers) = (known.voters.iter().map(bit).sum::<u16>(), known.learners.iter().map(bit).sum::<u16>());
+        let voters = known.voters.iter().map(bit).sum::<u16>();
+        let observers = known.learners.iter().map(bit).sum::<u16>();
         let servers = || view.members.iter().map(|it| bit(&it.id));
 
         let moves = servers()

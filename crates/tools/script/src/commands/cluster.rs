@@ -19,8 +19,11 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     let count = given.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
     let count = count.ok_or_else(|| BadArgument::boxed(given, "a member count from 1 to 9"))?;
     let mut settings = P::Settings::default();
-    let (mut has_detector, mut sends_probes) = (false, false);
-    let (mut has_replicas, mut seed, mut originals) = (false, None, Vec::new());
+    let mut has_detector = false;
+    let mut sends_probes = false;
+    let mut has_replicas = false;
+    let mut seed = None;
+    let mut originals = Vec::new();
     let mut timers: SmallMap<NodeId, Duration> = SmallMap::new();
     while let Some((key, value)) = args.any_key() {
         if let Ok(id) = args::node(key) {
@@ -42,7 +45,8 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
         return Err(BadArgument::boxed("originals", "a cluster with replica=on"));
     }
 
-    let (recorder, is_muted) = (world.recorder.take(), world.transcript.is_muted);
+    let recorder = world.recorder.take();
+    let is_muted = world.transcript.is_muted;
     let configuration = P::configuration(&settings, count);
     let reports = Reports::new(has_replicas.then(|| {
         let record = P::checker_record(&settings, &configuration);
@@ -62,7 +66,8 @@ pub(super) fn cluster<P: Protocol>(world: &mut World<P>, args: &mut Args<'_>) ->
     }
     for id in originals {
         let member = world.member_mut(id)?;
-        (member.is_original, member.has_detector) = (true, false);
+        member.is_original = true;
+        member.has_detector = false;
         member.listens_only_as_leader = P::ORIGINAL_LISTENS_ONLY_AS_LEADER;
     }
 

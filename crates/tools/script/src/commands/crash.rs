@@ -73,7 +73,9 @@ fn replace_disk<P: Protocol>(world: &mut World<P>, id: NodeId, disk: Disk) -> Co
     let member = world.member_mut(id)?;
     member.disk = Disk { manual: member.disk.manual, ..disk };
     member.has_unnoticed_loss = is_replicated;
-    (member.machine, member.epoch, member.committed) = (StateMachine::default(), 0, Position::ZERO);
+    member.machine = StateMachine::default();
+    member.epoch = 0;
+    member.committed = Position::ZERO;
     world.checker.forget(id);
     world.reports.report(|checker| checker.on_recoverable_wipe(member_index(id)));
 

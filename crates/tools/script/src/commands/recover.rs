@@ -143,7 +143,8 @@ fn repair<P: Protocol>(world: &mut World<P>, set: &[NodeId]) -> CommandResult {
 
     for &id in set {
         let member = world.member_mut(id)?;
-        (member.paused, member.disk.manual) = (false, false);
+        member.paused = false;
+        member.disk.manual = false;
         match member.host_mut() {
             Some(host) => host.is_replica_paused = false,
             None => crash::start_again(world, id)?,

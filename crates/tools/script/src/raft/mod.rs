@@ -102,7 +102,8 @@ impl Protocol for Raft {
 
         is_evident && kept.synced.lost.is_none() && {
             let mut reverted = world.members[&id].clone();
-            (reverted.disk, reverted.process) = (kept.clone(), None);
+            reverted.disk = kept.clone();
+            reverted.process = None;
             reverted.standing(&world.configuration).memberships.iter().all(|(_, members)| members.voters.len() > 1)
         }
     }

@@ -28,7 +28,8 @@ pub(super) fn table(world: &mut World<Raft>, args: &mut Args<'_>) -> CommandResu
             ReplicationMode::Replicate => format!("replicate, {} in flight", progress.inflight()),
             ReplicationMode::Snapshot { index } => format!("snapshot up to {index} in flight"),
         };
-        let (next, matched) = (progress.next(), progress.matched());
+        let next = progress.next();
+        let matched = progress.matched();
         let kind = LineKind::Progress(FollowerProgress { follower: follower.0, next, matched });
         lines.push((format!("  follower {follower}: nextIndex {next}, matchIndex {matched}; {mode}"), kind));
     }

@@ -179,7 +179,8 @@ impl<P: Protocol> World<P> {
             _ => {}
         }
 
-        let (now, mut effects) = (self.now, Vec::new());
+        let now = self.now;
+        let mut effects = Vec::new();
         self.host(id)?.replica.handle(now, WallTime::default(), event, &mut effects);
         for effect in effects {
             match effect {
@@ -194,7 +195,8 @@ impl<P: Protocol> World<P> {
     }
 
     fn run_command(&mut self, id: NodeId, command: ProtocolCommand) -> CommandResult {
-        let (now, mut effects) = (self.now, Vec::new());
+        let now = self.now;
+        let mut effects = Vec::new();
         self.host(id)?.runner.on_command(now, command, &mut effects);
         self.execute_effects(id, effects)
     }
@@ -251,7 +253,8 @@ impl<P: Protocol> World<P> {
     /// Compacts the log up to the applied state, unless that is ahead of the log or about to be replaced.
     pub(crate) fn trim_log(&mut self, id: NodeId) -> CommandResult {
         let host = self.host(id)?;
-        let (core, snapshot) = (host.runner.consensus(), host.replica.snapshot_metadata());
+        let core = host.runner.consensus();
+        let snapshot = host.replica.snapshot_metadata();
         let is_installing = host.events.iter().any(|event| matches!(event, Event::Installed { .. }));
         if is_installing || snapshot.position > core.durable() {
             self.emit(format!("{id} cannot save a snapshot yet"));

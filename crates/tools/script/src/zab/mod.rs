@@ -142,7 +142,8 @@ impl Protocol for Zab {
         let StoredFiles { memberships, records, epochs, has_forgotten } = files;
         *has_forgotten = core.has_forgotten();
         let (stored, history) = core.report().map(|report| ((report.dir_id, report.records), report.epochs)).unzip();
-        (*records, *epochs) = (stored, history.unwrap_or_default());
+        *records = stored;
+        *epochs = history.unwrap_or_default();
 
         if core.config().reconfiguration.is_none() {
             return memberships::save_lists(core, memberships, checker);

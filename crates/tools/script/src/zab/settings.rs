@@ -98,7 +98,8 @@ impl Settings {
     pub(super) fn config_for(&self, id: NodeId, configuration: &Configuration, persisted: &[Membership]) -> Config {
         let persisted = if self.has_saved_memberships { persisted } else { &[] };
         let reconfiguration = self.reconfig.then(|| memberships::reconfiguration(configuration, persisted));
-        let previous_configurations = if self.reconfig { Vec::new() } else { memberships::stored_lists(configuration, persisted) };
+        let previous_configurations =
+            if self.reconfig { Vec::new() } else { memberships::stored_lists(configuration, persisted) };
         let configuration = self.servers.as_ref().unwrap_or(configuration).clone();
         Config { id, configuration, previous_configurations, reconfiguration, ..self.config.clone() }
     }

@@ -66,11 +66,13 @@ impl File {
             return;
         }
         for &sector in &self.unsynced[self.cached.len() / SECTOR..] {
-            let (from, length) = (sector as usize * SECTOR, self.cached.len());
+            let from = sector as usize * SECTOR;
+            let length = self.cached.len();
             self.cached.extend_from_slice(&self.visible[from..self.visible.len().min(from + SECTOR)]);
             self.cached.resize(length + SECTOR, 0);
         }
-        let (start, end) = (offset as usize, offset as usize + data.len());
+        let start = offset as usize;
+        let end = offset as usize + data.len();
         if end > self.visible.len() {
             ensure_capacity(&mut self.visible, end);
             self.visible.resize(start, 0);

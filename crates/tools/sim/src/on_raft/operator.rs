@@ -138,7 +138,8 @@ fn reconcile_members<S: Stack>(world: &mut World<Raft<S>>) {
         let node = &mut world.members[member];
         let contains_member = |configuration: &Configuration| configuration.contains(id(member));
         if node.out_of_service && !node.has_started && contains_member(&newest) {
-            (node.out_of_service, node.restart_policy) = (false, RestartPolicy::Restart);
+            node.out_of_service = false;
+            node.restart_policy = RestartPolicy::Restart;
             let millis_max = [100, 100, 2_000, 10_000][world.links.operator.rng.below(4) as usize];
             let after = world.links.operator.rng.between(Duration::ZERO, Duration::from_millis(millis_max));
             world.schedule_after(after, SimEvent::Start { member });
@@ -151,7 +152,8 @@ fn reconcile_members<S: Stack>(world: &mut World<Raft<S>>) {
 fn decommission<S: Stack>(world: &mut World<Raft<S>>, member: usize) {
     world.trace.record(world.time.now(), 28, || TraceLine::Fault(format!("m{} was removed and is decommissioned", member + 1)));
     let node = &mut world.members[member];
-    (node.out_of_service, node.restart_policy) = (true, RestartPolicy::StayDown);
+    node.out_of_service = true;
+    node.restart_policy = RestartPolicy::StayDown;
     if node.process.is_some() {
         world.crash(member, false);
     }

@@ -30,7 +30,8 @@ pub(super) fn store_memory<S: Stack>(world: &mut World<Raft<S>>, member: usize) 
         stored.clone_from(memory);
     }
     if node.reverted && memory.has_forgotten {
-        (node.reverted, node.corrupt) = (false, true);
+        node.reverted = false;
+        node.corrupt = true;
     }
 }
 

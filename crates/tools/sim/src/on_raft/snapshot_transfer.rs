@@ -57,7 +57,8 @@ impl SnapshotTransfer {
 
 /// Starts sending the newest snapshot.
 pub(crate) fn start_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, from: usize, to: usize, message: Message) {
-    let (from_incarnation, transfer_id) = (world.members[from].incarnation, world.rng.next_u64());
+    let from_incarnation = world.members[from].incarnation;
+    let transfer_id = world.rng.next_u64();
     let transfer = |stage| Box::new(SnapshotTransfer { from, from_incarnation, to, transfer_id, stage });
     let newest = match world.process(from).store.machine_storage.newest() {
         Ok(newest) => newest,
@@ -105,7 +106,8 @@ pub(crate) fn on_snapshot_transfer<S: Stack>(world: &mut World<Raft<S>>, transfe
             if !reachable || world.members[to].space.is_suspended || !receive(world, from, to, transfer_id, snapshot, &chunks) {
                 return world.schedule_after(Duration::from_millis(200), stage_event(Stage::Finished { delivered: false }));
             }
-            let (latency, incarnation) = (world.members.sync_latency(to), world.members[to].incarnation);
+            let latency = world.members.sync_latency(to);
+            let incarnation = world.members[to].incarnation;
             world.schedule_after(latency, stage_event(Stage::Syncing { message, incarnation }));
         }
         Stage::Syncing { message, incarnation } => {

@@ -34,7 +34,8 @@ pub(super) fn inject_stream_fault<S: Stack>(world: &mut World<Raft<S>>, fault: F
 /// follower's fault must not change the leader.
 pub(super) fn check_stream_recovery<S: Stack>(world: &mut World<Raft<S>>) -> Option<()> {
     let voters = recovery::settle(world)?;
-    let (leader, changes) = (voters[0], world.checker.borrow().leader_changes);
+    let leader = voters[0];
+    let changes = world.checker.borrow().leader_changes;
     let victim = voters[usize::from(world.rng.one_in(1, 4))];
     let peers: Vec<usize> = (0..world.members.len()).filter(|&peer| peer != victim).collect();
     let fault = topology::pick(&mut world.rng, &STREAM_FAULTS);

@@ -51,7 +51,8 @@ pub(super) fn send_on_best_channel<S: Stack>(world: &mut World<Raft<S>>, from: u
     } else {
         &[StreamKind::Others]
     };
-    let (now, owner) = (world.time.now(), world.links.stream_owner(&world.members, from, to));
+    let now = world.time.now();
+    let owner = world.links.stream_owner(&world.members, from, to);
     for &kind in kinds {
         let stream = Stream { from, to, kind };
         match world.links.outage(stream) {
@@ -68,7 +69,8 @@ pub(super) fn send_on_best_channel<S: Stack>(world: &mut World<Raft<S>>, from: u
 /// Ends the outage if a retransmission or a redial gets through.
 pub(super) fn on_check_stream<S: Stack>(world: &mut World<Raft<S>>, stream: Stream) {
     let Stream { from, to, kind } = stream;
-    let (now, owner) = (world.time.now(), world.links.stream_owner(&world.members, from, to));
+    let now = world.time.now();
+    let owner = world.links.stream_owner(&world.members, from, to);
     let is_passable = world.network.may_dial(to, from) && world.network.is_connected(from, to);
     let is_abandoned = |outage: &Outage| now.since(outage.since) >= IDLE_TIMEOUT || outage.owner != owner;
     let Some(outage) = world.links.outage(stream).take_if(|outage| is_passable && (is_abandoned(outage) || !outage.is_severed))
@@ -93,7 +95,8 @@ impl Links {
         is_severed: bool,
         unnoticed: Duration,
     ) {
-        let (since, owner) = (time.now(), self.stream_owner(members, stream.from, stream.to));
+        let since = time.now();
+        let owner = self.stream_owner(members, stream.from, stream.to);
         if let Some(outage) = self.outage(stream) {
             outage.is_severed |= is_severed;
             return;

@@ -66,9 +66,11 @@ pub(super) struct SlowSocket {
 
 pub(super) fn on_busy_client(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     receive_step(world, client);
-    let (now, returns_to) = (world.time.now(), world.clients.busy(client).returns_to.take());
+    let now = world.time.now();
+    let returns_to = world.clients.busy(client).returns_to.take();
     let session_client = &world.clients.session_clients[client];
-    let (timeout, is_waiting) = (Duration::from_millis(session_client.timeout as u64), !session_client.pending.is_empty());
+    let timeout = Duration::from_millis(session_client.timeout as u64);
+    let is_waiting = !session_client.pending.is_empty();
     let busy = session_client.busy.as_ref().expect("the client is busy");
     let usable = session_client.connection.as_ref().filter(|connection| {
         let has_ended = connection.closed_by_server && busy.in_transit.is_empty();
@@ -113,7 +115,8 @@ fn send_pipeline(world: &mut World<Zab<ZooKeeperStack>>, client: usize, member: 
     match world.clients.rng.below(4) {
         // The replies exceed the output buffer for longer than the session timeout. The sync completes long before its turn.
         0 | 1 => {
-            let (path, mode) = (LARGE.to_owned(), CreateMode::Persistent { sequential: false });
+            let path = LARGE.to_owned();
+            let mode = CreateMode::Persistent { sequential: false };
             let create = WriteOp::Create { path, data, acl: vec![open_acl()], mode, op: opcode::CREATE };
             world.clients.add_bulk_request(client, &mut bytes, |xid| RequestWithHeader::write(xid, create));
             for _ in 0..80 + world.clients.rng.below(80) {

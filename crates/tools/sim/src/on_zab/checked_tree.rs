@@ -364,7 +364,8 @@ impl StateMachine for CheckedTree {
     }
 
     fn apply(&mut self, position: Position, command: znodes::Txn, events: &mut Vec<znodes::Event>) -> Response {
-        let (header, closes_session) = (command.header, matches!(command.change, Txn::CloseSession { .. }));
+        let header = command.header;
+        let closes_session = matches!(command.change, Txn::CloseSession { .. });
         let response = self.tree.apply(position, command, events);
         if let Some(cursor) = self.fuzzy_snapshot.upgrade() {
             cursor.lock().expect("cursor lock poisoned").make_fuzzy(&self.tree);
@@ -482,7 +483,9 @@ impl Restore for CheckedTree {
         let has_trailer = bytes[..end].ends_with(b"\0\0\0\x01/");
         let consistent_from = if has_trailer { Position::from_zxid((&bytes[end..]).get_u64()) } else { Position::ZERO };
         let tree = Tree::restore_with(settings(), &mut [bytes].into_iter())?;
-        let (last_active, closing, expired_sessions) = (SmallMap::new(), SmallSet::new(), Vec::new());
+        let last_active = SmallMap::new();
+        let closing = SmallSet::new();
+        let expired_sessions = Vec::new();
         Ok(CheckedTree {
             tree,
             history: None,

@@ -197,7 +197,8 @@ impl ClientPort {
 impl World<Zab<ZooKeeperStack>> {
     /// The port of a member. A new process gets a new port.
     pub(super) fn port(&mut self, member: usize) -> &mut ClientPort {
-        let (incarnation, has_threads) = (self.members[member].incarnation, client_threads::has_client_threads(&self.plan));
+        let incarnation = self.members[member].incarnation;
+        let has_threads = client_threads::has_client_threads(&self.plan);
         let port = &mut self.clients.ports[member];
         if port.incarnation != incarnation {
             *port = ClientPort::new(member, incarnation, &self.plan, has_threads);
@@ -281,7 +282,8 @@ impl World<Zab<ZooKeeperStack>> {
     }
 
     fn on_port_timeout(&mut self, member: usize) {
-        let (now, local) = (self.time.now(), self.members[member].clock.read(self.time.now()));
+        let now = self.time.now();
+        let local = self.members[member].clock.read(self.time.now());
         let port = self.port(member);
         if port.timeout_at <= now {
             port.timeout_at = Instant::NEVER;
@@ -295,9 +297,11 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Assumes that the clock runs at its normal rate, and checks again if it was slower.
     fn schedule_port_timeout(&mut self, member: usize) {
-        let (now, local) = (self.time.now(), self.members[member].clock.read(self.time.now()));
+        let now = self.time.now();
+        let local = self.members[member].clock.read(self.time.now());
         let port = self.port(member);
-        let (deadline, incarnation) = (port.connections.deadline(), port.incarnation);
+        let deadline = port.connections.deadline();
+        let incarnation = port.incarnation;
         let delay = deadline.since(local).max(Duration::from_millis(1));
         if deadline != Instant::NEVER && now + delay < port.timeout_at {
             port.timeout_at = now + delay;
@@ -329,7 +333,8 @@ impl World<Zab<ZooKeeperStack>> {
 
     /// Records session activity: input reached the connection or was served by its relay.
     pub(super) fn record_activity(&mut self, member: usize, id: ConnectionId) {
-        let (now, incarnation) = (self.members[member].clock.read(self.time.now()), self.members[member].incarnation);
+        let now = self.members[member].clock.read(self.time.now());
+        let incarnation = self.members[member].incarnation;
         let sender = self.clients.ports[member].clients.get(&id).map(|&(client, _)| &self.clients.session_clients[client]);
         if let Some((session, timeout)) = sender.and_then(|session_client| session_client.open_session((member, incarnation, id)))
         {
@@ -440,7 +445,8 @@ impl World<Zab<ZooKeeperStack>> {
         let is_read_only = session_kinds::check_read_only_mode(self, member);
         let node = &self.members[member];
         let Some(process) = &node.process else { return };
-        let (replica, now) = (&process.replica, node.clock.read(self.time.now()));
+        let replica = &process.replica;
+        let now = node.clock.read(self.time.now());
         let view = ServerView::new(replica.machine().tree(), &replica.status(), false, replica.serving(), now);
         let view = if is_read_only { view.read_only() } else { view };
         let port = &mut self.clients.ports[member];

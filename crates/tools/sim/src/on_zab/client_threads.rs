@@ -83,11 +83,13 @@ fn threads(world: &mut World<Zab<ZooKeeperStack>>, member: usize) -> &mut Client
 
 /// Handles bytes on a client thread, concurrently with the server thread.
 pub(super) fn relay_bytes(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId, bytes: &[u8]) {
-    let (now, incarnation) = (world.members[member].clock.read(world.time.now()), world.members[member].incarnation);
+    let now = world.members[member].clock.read(world.time.now());
+    let incarnation = world.members[member].incarnation;
     let threads = threads(world, member);
     let Some((_, relay)) = threads.relays.get_mut(&id) else { return };
     let decoded = threads.decoders.get_mut(&id).expect("each relay has a decoder").decode(bytes);
-    let (served, has_input) = (relay.receive(&threads.published, now, bytes, decoded), relay.has_input());
+    let served = relay.receive(&threads.published, now, bytes, decoded);
+    let has_input = relay.has_input();
     if has_input {
         let delay = world.clients.rng.between(Duration::ZERO, Duration::from_millis(2));
         world.send_to_port(delay, member, incarnation, ClientPortEvent::Input(id));
@@ -143,7 +145,8 @@ fn run_thread_command(world: &mut World<Zab<ZooKeeperStack>>, member: usize, com
 
 fn send_relayed(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId) {
     let Some((client, relay)) = threads(world, member).relays.get_mut(&id) else { return };
-    let (client, mut output) = (*client, BytesMut::new());
+    let client = *client;
+    let mut output = BytesMut::new();
     relay.take_output(&mut output);
     session_clients::receive(world, client, (member, world.members[member].incarnation, id), &output);
 }

@@ -60,20 +60,23 @@ pub(super) fn generate(options: &SimOptions, rng: &mut Rng) -> EnsembleSettings 
         snapshot_retain_count: Some(1 + rng.below(2) as usize),
         ..Options::default()
     };
-    let (mut observer_config, mut observer_rng) = (zab::ObserverConfig::default(), Rng::new(options.seed ^ 0x0b5e_44e5));
+    let mut observer_config = zab::ObserverConfig::default();
+    let mut observer_rng = Rng::new(options.seed ^ 0x0b5e_44e5);
     if options.observers > 0 && !options.measures_recovery() && observer_rng.one_in(1, 2) {
         observer_config.masters = true;
         observer_config.reconnect_delay = [Duration::ZERO, zab.tick][observer_rng.below(2) as usize];
     }
     let mut java_rng = Rng::new(options.seed ^ 0x6a61_7661);
-    let (wants_java_server, wants_calm) = (java_rng.one_in(1, 4), Rng::new(options.seed ^ 0x6361_6c6d).one_in(1, 2));
+    let wants_java_server = java_rng.one_in(1, 4);
+    let wants_calm = Rng::new(options.seed ^ 0x6361_6c6d).one_in(1, 2);
     let has_java_server = options.protocol == crate::SimTarget::ZooKeeper && !options.measures_recovery() && wants_java_server;
     // Mostly the last member, which is an observer if there is one.
     let members = options.members + options.observers;
     let java_server = has_java_server.then(|| (java_rng.below(members as u64 * 3) as usize).min(members - 1));
     if has_java_server {
         // As in production, syncLimit must exceed the shortest session timeout and the time for an early election.
-        (zab.tick, zab.sync_limit) = (Duration::from_millis(200), 12);
+        zab.tick = Duration::from_millis(200);
+        zab.sync_limit = 12;
     }
     // The Java server's sessions are checked only after it has served one leader for syncLimit.
     let calm_period = (has_java_server && wants_calm).then(|| zab.tick * zab.sync_limit * 2);

@@ -77,7 +77,8 @@ fn damage(disk: &Disk, path: &str, rng: &mut Rng) -> io::Result<&'static str> {
     let mut bytes = vec![0; file.len()? as usize];
     file.read_at(0, &mut bytes)?;
     let last = bytes.iter().rposition(|&byte| byte != 0).unwrap_or(0) as u64;
-    let (at, size) = (rng.below(last + 1) as usize, [512, 4096][rng.below(2) as usize]);
+    let at = rng.below(last + 1) as usize;
+    let size = [512, 4096][rng.below(2) as usize];
     let block = at / size * size..bytes.len().min(at / size * size + size);
     let kind = match rng.below(6) {
         choice if choice == 0 || bytes.is_empty() => {

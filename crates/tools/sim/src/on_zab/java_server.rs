@@ -39,7 +39,8 @@ struct SessionOutput {
 
 /// Records the Java server's output to a client, which then trusts its locks for two thirds of the session timeout.
 pub(super) fn check_java_output(world: &mut World<Zab<ZooKeeperStack>>, member: usize, id: ConnectionId) {
-    let (node, record) = (&world.members[member], &world.links.java_server);
+    let node = &world.members[member];
+    let record = &world.links.java_server;
     let (Some(process), Some((epoch, since))) = (&node.process, record.serving) else { return };
     let Some(&(client, _)) = world.clients.ports[member].clients.get(&id) else { return };
     let session = world.clients.session_clients[client].open_session((member, node.incarnation, id));

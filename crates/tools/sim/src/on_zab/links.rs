@@ -172,7 +172,8 @@ fn flush<S: Stack>(world: &mut World<Zab<S>>, member: usize, peer: usize, conn: 
 
 /// Accepts a connection, replacing any older one.
 fn accept<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize) {
-    let (member, peer) = (world.links.end(conn, end).member, world.links.end(conn, 1 - end).member);
+    let member = world.links.end(conn, end).member;
+    let peer = world.links.end(conn, 1 - end).member;
     let link = world.links.conn(conn).link;
     if link == LinkKind::Quorum && world.links.follows(member, peer) {
         // The two servers are trying to follow each other. Reject the incoming connection.
@@ -238,7 +239,8 @@ fn transmit_message<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize
 
 /// Sends data from one end of a connection to the other.
 pub(super) fn transmit<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, payload: Payload, extra: Duration) {
-    let (from, to) = (world.links.end(conn, end).member, world.links.end(conn, 1 - end).member);
+    let from = world.links.end(conn, end).member;
+    let to = world.links.end(conn, 1 - end).member;
     if world.links.end(conn, 1 - end).state == EndState::Closed {
         // The peer has closed its socket, so its kernel responds with a reset.
         let delay = world.network.delay(from, to) * 2;
@@ -269,7 +271,9 @@ pub(super) fn deliver_arrived<S: Stack>(world: &mut World<Zab<S>>, conn: usize, 
     let peer = world.links.end(conn, 1 - end).member;
     loop {
         let endpoint = world.links.end(conn, end);
-        let (incarnation, state, syncing_snapshot) = (endpoint.incarnation, endpoint.state, endpoint.syncing_snapshot);
+        let incarnation = endpoint.incarnation;
+        let state = endpoint.state;
+        let syncing_snapshot = endpoint.syncing_snapshot;
         if !world.is_running(member, incarnation) || state == EndState::Closed || syncing_snapshot {
             return;
         }
@@ -338,7 +342,8 @@ pub(super) fn close_all_connections<S: Stack>(world: &mut World<Zab<S>>, member:
         let micros_max = if late { 3_000_000 } else { 10_000 };
         let delay = world.rng.between(Duration::from_micros(100), Duration::from_micros(micros_max));
         let other = world.links.end(conn, 1 - end);
-        let (peer, last) = (other.member, other.last_arrival);
+        let peer = other.member;
+        let last = other.last_arrival;
         if silent {
             schedule_connection_timeout(&mut world.rng, &mut world.time, conn, 1 - end, peer);
         } else {
@@ -377,8 +382,10 @@ pub(super) fn on_hangup<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: u
 /// Notifies a process that its connection is lost.
 fn on_connection_lost<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, cause: LinkLoss) {
     let endpoint = world.links.end(conn, end);
-    let (member, state) = (endpoint.member, endpoint.state);
-    let (peer, link) = (world.links.end(conn, 1 - end).member, world.links.conn(conn).link);
+    let member = endpoint.member;
+    let state = endpoint.state;
+    let peer = world.links.end(conn, 1 - end).member;
+    let link = world.links.conn(conn).link;
     world.links.close_end(conn, end);
     if state != EndState::Up {
         return;
@@ -395,7 +402,8 @@ fn schedule_connection_timeout<S: Stack>(rng: &mut Rng, time: &mut Timeline<Zab<
 }
 
 pub(super) fn on_timeout<S: Stack>(world: &mut World<Zab<S>>, conn: usize, end: usize, member: usize) {
-    let (endpoint, other) = (world.links.end(conn, end), world.links.end(conn, 1 - end));
+    let endpoint = world.links.end(conn, end);
+    let other = world.links.end(conn, 1 - end);
     if endpoint.state == EndState::Closed || !world.is_running(member, endpoint.incarnation) {
         return;
     }
@@ -447,7 +455,8 @@ impl ServerConnections {
         peer: usize,
         link: LinkKind,
     ) {
-        let (incarnation, number) = (members[member].incarnation, self.dial_number(member, peer));
+        let incarnation = members[member].incarnation;
+        let number = self.dial_number(member, peer);
         let delay = network.delay(member, peer) + network.delay(peer, member);
         time.schedule_after(
             delay,
@@ -487,7 +496,8 @@ impl ServerConnections {
     ) {
         self.close_end(conn, end);
         let clean = rng.one_in(1, 2);
-        let (from, to) = (self.end(conn, end).member, self.end(conn, 1 - end).member);
+        let from = self.end(conn, end).member;
+        let to = self.end(conn, 1 - end).member;
         let delay = network.delay(from, to);
         let now = time.now();
         let other = self.end_mut(conn, 1 - end);

@@ -284,7 +284,8 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
     }
 
     fn check_counts(world: &World<Zab<S>>) -> SmallMap<&'static str, u64> {
-        let (mut counts, repairs) = (S::check_counts(world), world.checker.borrow().protocol.repairs);
+        let mut counts = S::check_counts(world);
+        let repairs = world.checker.borrow().protocol.repairs;
         if repairs > 0 {
             counts.insert("repairs from a leader", repairs);
         }
@@ -337,7 +338,13 @@ impl<S: Stack> SystemUnderTest for Zab<S> {
             trusted: recovered.trusted,
         };
         let (configuration, previous_configurations) = world.links.rollout.memberships_of(member);
-        let config = zab::Config { id: id(member), configuration, previous_configurations, reconfiguration, ..world.plan.config.zab.clone() };
+        let config = zab::Config {
+            id: id(member),
+            configuration,
+            previous_configurations,
+            reconfiguration,
+            ..world.plan.config.zab.clone()
+        };
         let seed = world.members[member].rng.next_u64();
         let core = match repair_bound {
             Some(bound) => zab::Zab::repairing(config, recovered.hard_state, bound, seed, now),

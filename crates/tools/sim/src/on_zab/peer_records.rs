@@ -41,13 +41,16 @@ pub(super) fn enable<S: Stack>(world: &mut World<Zab<S>>, member: usize, recover
 
 /// Stores a server's records, at most once per tick.
 pub(super) fn save<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
-    let (now, tick) = (world.time.now(), world.plan.config.zab.tick);
+    let now = world.time.now();
+    let tick = world.plan.config.zab.tick;
     let core = world.members[member].process.as_ref().map(|process| process.protocol.consensus().core());
     if let Some(stored) = world.links.records[member].as_mut().filter(|stored| now.since(stored.written_at) >= tick)
         && let Some(report) =
             core.and_then(zab::Zab::report).filter(|it| it.records != stored.records || it.epochs != stored.epochs)
     {
-        (stored.records, stored.epochs, stored.written_at) = (report.records, report.epochs, now);
+        stored.records = report.records;
+        stored.epochs = report.epochs;
+        stored.written_at = now;
     }
 }
 
@@ -93,7 +96,8 @@ fn copy_disk<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> DiskCopy {
 /// Whether `member` may lose everything after `position`: a majority stays intact, and has stored a record beyond it if the run
 /// relies on that. No rule can protect the writes after a loss that leaves no evidence.
 pub(super) fn tolerates_loss<S: Stack>(world: &World<Zab<S>>, member: usize, position: Position) -> bool {
-    let (voters, lost) = (world.plan.configuration().voters, &world.faults.corrupted_members);
+    let voters = world.plan.configuration().voters;
+    let lost = &world.faults.corrupted_members;
     let is_minority = lost.len() < (world.members.len() - world.plan.observers - 1) / 2;
     if !world.plan.config.relies_on_records() || !voters.contains(&id(member)) {
         return is_minority;

@@ -20,7 +20,8 @@ pub(super) struct PreparedRequests {
 impl PreparedRequests {
     /// Records a transaction of a leader whose tree is at `applied`. Returns the position of a copy in that leader's history.
     pub(super) fn insert(&mut self, applied: Position, header: &Header) -> Option<Position> {
-        let (position, id) = (header.position, (header.session, header.cxid));
+        let position = header.position;
+        let id = (header.session, header.cxid);
         if position.index == 1 {
             self.bases.insert(position.epoch, applied);
         }

@@ -46,7 +46,8 @@ fn source_of(event: &ReplicaEvent<ZooKeeper>) -> InputSource {
 
 impl SimReplicaIo<'_> {
     fn handle(&mut self, event: ReplicaEvent<ZooKeeper>) {
-        let (world, member) = (&mut *self.world, self.member);
+        let world = &mut *self.world;
+        let member = self.member;
         if matches!(event, Event::Installed { .. }) {
             session_safety::check_hold_ended(world, member);
         }
@@ -82,7 +83,8 @@ impl ReplicaIo for SimReplicaIo<'_> {
     }
 
     fn step(&mut self, event: ReplicaEvent<ZooKeeper>) {
-        let (world, member) = (&mut *self.world, self.member);
+        let world = &mut *self.world;
+        let member = self.member;
         tree_settings::attach_tree(&world.clients.tree_history, &mut world.members, &world.plan, member);
         server_changes::update_ensemble_state(&world.faults, &mut world.members, &world.plan, member);
         world.step_replica(member, event, self.effects);

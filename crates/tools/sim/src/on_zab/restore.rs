@@ -42,7 +42,8 @@ pub(super) fn begin<S: Stack>(world: &mut World<Zab<S>>) -> bool {
 }
 
 fn schedule<S: Stack>(world: &mut World<Zab<S>>, member: usize, delay_max: Duration, step: RestoreStep) {
-    let (incarnation, delay) = (world.members[member].incarnation, world.rng.between(Duration::ZERO, delay_max));
+    let incarnation = world.members[member].incarnation;
+    let delay = world.rng.between(Duration::ZERO, delay_max);
     world.schedule_after(delay, SimEvent::Link(LinkOrClientEvent::Restore { member, incarnation, step }));
 }
 
@@ -89,7 +90,8 @@ fn request_leadership<S: Stack>(world: &mut World<Zab<S>>, member: usize) {
 /// Succeeds on a leader that has applied all of its proposals.
 fn prepare<S: Stack>(world: &mut World<Zab<S>>, member: usize) -> Option<RestoreStep> {
     let process = world.members[member].process.as_mut()?;
-    let (zab, applied) = (process.protocol.consensus().core(), process.replica.machine().applied());
+    let zab = process.protocol.consensus().core();
+    let applied = process.replica.machine().applied();
     let epoch = zab.established().filter(|_| zab.last() == applied && !process.replica.is_snapshotting())?;
     let position = restore::assign_position(epoch, zab.last(), 1, applied, false);
     let mut copy = S::Machine::restore(&mut chunks_of(process.replica.machine_mut()).into_iter()).ok()?;

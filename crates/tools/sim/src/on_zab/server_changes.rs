@@ -20,7 +20,8 @@ pub(super) struct RequestedReconfig {
 impl RequestedReconfig {
     pub(super) fn random(rng: &mut Rng, members: usize) -> RequestedReconfig {
         let mut any = || NodeId(1 + rng.below(members as u64));
-        let (one, other) = (any(), any());
+        let one = any();
+        let other = any();
         let joins = (other, rng.one_in(1, 3));
         match rng.below(4) {
             0 => RequestedReconfig { leaves: Some(one), joins: None },

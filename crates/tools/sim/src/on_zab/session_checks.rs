@@ -62,7 +62,8 @@ fn on_frame(world: &mut World<Zab<ZooKeeperStack>>, client: usize, frame: &Bytes
     let session_client = &mut world.clients.session_clients[client];
     let op = session_client.pending.front().map(|pending| pending.op);
     let decoded = decode(frame, |_| op).expect("the server sends valid responses");
-    let (hash_input, now) = (client as u64 ^ frame.len() as u64, world.time.now());
+    let hash_input = client as u64 ^ frame.len() as u64;
+    let now = world.time.now();
     world.trace.record(now, hash_input << 8 | 17, || {
         format!("client {client} receives in session {:x}: {decoded:?}", session_client.session)
     });
@@ -268,7 +269,8 @@ impl SessionClientsAndPorts {
 
     /// Records the committed changes to the clients' registers. Tree events would miss those that a server applies with a snapshot.
     fn record_register_changes(&mut self, checker: &SharedChecker<ZabRules>) {
-        let (checker, mut history) = (checker.borrow(), self.tree_history.borrow_mut());
+        let checker = checker.borrow();
+        let mut history = self.tree_history.borrow_mut();
         let last = checker.committed.last().map_or(Position::ZERO, |last| last.position);
         while let Some(entry) = history.pending_set_data.first_entry().filter(|entry| *entry.key() <= last) {
             let (position, path) = entry.remove_entry();

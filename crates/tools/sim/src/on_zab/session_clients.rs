@@ -276,7 +276,8 @@ fn read_again(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
 pub(super) fn reset_session(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     close_connection(world, client);
     let session_client = &mut world.clients.session_clients[client];
-    (session_client.session, session_client.watch_armed) = (0, false);
+    session_client.session = 0;
+    session_client.watch_armed = false;
     session_client.nodes.clear();
     if let Some(tree_client) = &mut session_client.tree_client {
         *tree_client = TreeClient::default();
@@ -335,7 +336,11 @@ pub(super) fn connect_to(world: &mut World<Zab<ZooKeeperStack>>, client: usize, 
     if let Some(busy) = &mut session_client.busy {
         busy.on_connect(world.time.now());
     }
-    let (is_open, closed_by_server, inbox, last_arrival, newest_zxid) = (false, false, BytesMut::new(), world.time.now(), 0);
+    let is_open = false;
+    let closed_by_server = false;
+    let inbox = BytesMut::new();
+    let last_arrival = world.time.now();
+    let newest_zxid = 0;
     session_client.connection = Some(ClientConnection {
         to: (member, incarnation, id),
         is_open,
@@ -371,7 +376,8 @@ pub(super) fn send_bytes(world: &mut World<Zab<ZooKeeperStack>>, client: usize, 
     session_client.last_sent = world.time.now();
     let Some(connection) = &mut session_client.connection else { return };
     connection.last_arrival = (world.time.now() + delay).max(connection.last_arrival + Duration::from_nanos(1));
-    let ((member, incarnation, id), delay) = (connection.to, connection.last_arrival.since(world.time.now()));
+    let (member, incarnation, id) = connection.to;
+    let delay = connection.last_arrival.since(world.time.now());
     world.send_to_port(delay, member, incarnation, ClientPortEvent::Bytes(id, bytes.freeze()));
 }
 
@@ -460,7 +466,8 @@ fn abandon_write(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     let delay = if stays { Duration::ZERO } else { world.clients.rng.between(Duration::ZERO, REQUEST_TIMEOUT) };
     let Some(connection) = &mut world.clients.session_clients[client].connection else { return };
     connection.last_arrival = connection.last_arrival.max(world.time.now() + delay);
-    let (member, path) = (connection.to.0, format!("/m{}-0", world.clients.count));
+    let member = connection.to.0;
+    let path = format!("/m{}-0", world.clients.count);
     let write = AbandonedWrite {
         path,
         left_at: session_safety::serving_period(&world.clients, &world.members, member),
@@ -494,7 +501,8 @@ fn close_session(world: &mut World<Zab<ZooKeeperStack>>, client: usize) {
     for _ in 0..count {
         world.clients.add_request(&mut world.trace, world.time.now(), client, SessionOperation::AfterClose, &mut bytes);
         let session = world.clients.session_clients[client].session;
-        let (count, op) = (world.clients.count, create_burst_node(world.clients.count, 0));
+        let count = world.clients.count;
+        let op = create_burst_node(world.clients.count, 0);
         late_requests
             .push((RequestToken(AFTER_CLOSE + count), ClientWriteRequest { session, cxid: count as i32, ids: Vec::new(), op }));
     }
@@ -531,7 +539,8 @@ pub(super) fn receive(world: &mut World<Zab<ZooKeeperStack>>, client: usize, fro
 /// The last persistent node requested before `path` in the same burst.
 pub(super) fn predecessor(path: &str) -> Option<String> {
     let (burst, index) = path.strip_prefix("/m")?.split_once('-')?;
-    let (burst, index): (u64, u64) = (burst.parse().ok()?, index.parse().ok()?);
+    let burst: u64 = burst.parse().ok()?;
+    let index: u64 = index.parse().ok()?;
     (0..index).rfind(|&earlier| is_persistent(burst, earlier)).map(|earlier| format!("/m{burst}-{earlier}"))
 }
 

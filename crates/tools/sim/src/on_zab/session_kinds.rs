@@ -30,9 +30,11 @@ pub(super) fn check_read_only_mode(world: &mut World<Zab<ZooKeeperStack>>, membe
     let Some(process) = world.members[member].process.as_ref().filter(|_| world.plan.uses(Feature::ReadOnlyMode)) else {
         return false;
     };
-    let (status, serving) = (process.replica.status(), process.replica.serving());
+    let status = process.replica.status();
+    let serving = process.replica.serving();
     let is_ready = process.protocol.consensus().core().serves_read_only();
-    let (is_read_only, applied) = (zookeeper_member::is_read_only(&status, serving, || is_ready), status.applied);
+    let is_read_only = zookeeper_member::is_read_only(&status, serving, || is_ready);
+    let applied = status.applied;
     let durable = consensus::Consensus::durable(process.protocol.consensus());
     let served = world.clients.read_only.served.get_or_insert_with(member, || Position::ZERO);
     if serving {
@@ -82,7 +84,8 @@ impl SessionClientsAndPorts {
 
     /// Checks an accepted connect request.
     pub(super) fn check_session_opened(&mut self, checker: &SharedChecker<ZabRules>, client: usize, response: &ConnectResponse) {
-        let (session, is_global) = (response.session, is_global_session(&self.tree_history, response.session));
+        let session = response.session;
+        let is_global = is_global_session(&self.tree_history, response.session);
         let session_client = &mut self.session_clients[client];
         let Some((member, incarnation, _)) = session_client.connection.as_ref().map(|connection| connection.to) else { return };
         let is_new = session_client.session == 0;
@@ -109,7 +112,8 @@ impl SessionClientsAndPorts {
         error: Option<i32>,
     ) -> Result<(), CheckError> {
         let session_client = &self.session_clients[client];
-        let (session, (member, _)) = (session_client.session, session_client.created_by);
+        let session = session_client.session;
+        let (member, _) = session_client.created_by;
         if session_client.is_read_only {
             self.count_check("read-only replies");
             if !self.read_only.active_at.contains(&(member, zxid)) {

@@ -41,7 +41,8 @@ pub(super) fn check_lease(world: &mut World<Zab<ZooKeeperStack>>, member: usize,
     if world.plan.config.java_server == Some(member) {
         return java_server::check_java_output(world, member, id);
     }
-    let (port, node) = (&world.clients.ports[member], &world.members[member]);
+    let port = &world.clients.ports[member];
+    let node = &world.members[member];
     let (Some(superseded_at), Some(&(client, _))) = (port.superseded_at, port.clients.get(&id)) else { return };
     let Some((session, timeout)) = world.clients.session_clients[client].open_session((member, node.incarnation, id)) else {
         return;

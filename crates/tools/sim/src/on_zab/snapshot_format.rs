@@ -63,7 +63,8 @@ impl SnapshotFormat for RegistersAsZnodesFormat {
         if (rest.get_u32(), rest.get_u32()) != (0, 0) {
             return Err(restore_error(8, "neither sessions nor ACLs"));
         }
-        let (mut digest, mut registers) = (0, SmallMap::new());
+        let mut digest = 0;
+        let mut registers = SmallMap::new();
         loop {
             let offset = length - rest.len();
             let path = buffer(&mut rest).ok_or_else(|| restore_error(offset, "a path"))?;

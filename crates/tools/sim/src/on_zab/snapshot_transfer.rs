@@ -79,7 +79,8 @@ pub(super) fn receive_snapshot<S: Stack>(
         return read_failed(world, member, &error);
     }
     world.links.end_mut(conn, end).syncing_snapshot = true;
-    let (latency, incarnation) = (world.members.sync_latency(member), world.members[member].incarnation);
+    let latency = world.members.sync_latency(member);
+    let incarnation = world.members[member].incarnation;
     world.schedule_after(latency, SimEvent::Link(LinkOrClientEvent::SnapshotSynced { conn, end, member, incarnation, message }));
 }
 

@@ -164,8 +164,10 @@ impl SessionClientsAndPorts {
         if let Ok(ReplyBody::Response(OpResponse::Children { children, .. })) = &mut reply {
             children.sort_unstable();
         }
-        let (history, session_client) = (self.tree_history.clone(), &self.session_clients[client]);
-        let (history, session) = (history.borrow(), session_client.session);
+        let history = self.tree_history.clone();
+        let session_client = &self.session_clients[client];
+        let history = history.borrow();
+        let session = session_client.session;
         let rejection = match request {
             RequestBody::Write(_) if session_client.is_read_only => Some(ErrorCode::NotReadOnly),
             _ if creates_ephemeral(&request) && session_client.lacks_ephemerals => Some(ErrorCode::EphemeralOnLocalSession),

@@ -128,10 +128,13 @@ impl SessionClientsAndPorts {
 
     fn random_tree_request(&mut self, plan: &Plan<Zab<ZooKeeperStack>>, client: usize) -> RequestWithHeader {
         self.session_clients[client].xid += 1;
-        let (xid, (path, exists)) = (self.session_clients[client].xid, self.random_path());
+        let xid = self.session_clients[client].xid;
+        let (path, exists) = self.random_path();
         let last_read = self.tree_client(client).connection.last_read.clone();
-        let (has_watches, rng) = (plan.uses(Feature::PersistentWatches), &mut self.rng);
-        let (data, version) = (Some(rng.next_u64().to_string().into()), pick(rng, &[-1, -1, -1, 0, 1]));
+        let has_watches = plan.uses(Feature::PersistentWatches);
+        let rng = &mut self.rng;
+        let data = Some(rng.next_u64().to_string().into());
+        let version = pick(rng, &[-1, -1, -1, 0, 1]);
         let (mode, watcher_type) = pick(
             rng,
             &[(AddMode::Persistent, WatcherType::Persistent), (AddMode::PersistentRecursive, WatcherType::PersistentRecursive)],
@@ -160,8 +163,10 @@ impl SessionClientsAndPorts {
 
     /// Draws a path, mostly with an existing parent. Also returns whether the node probably exists.
     fn random_path(&mut self) -> (String, bool) {
-        let (history, rng) = (self.tree_history.borrow(), &mut self.rng);
-        let (nodes, mut path) = (&history.model_at(i64::MAX).nodes, pick(rng, &PATHS));
+        let history = self.tree_history.borrow();
+        let rng = &mut self.rng;
+        let nodes = &history.model_at(i64::MAX).nodes;
+        let mut path = pick(rng, &PATHS);
         while let Some(missing) = parent(path).filter(|&parent| !nodes.contains_key(parent) && rng.one_in(7, 8)) {
             path = missing;
         }

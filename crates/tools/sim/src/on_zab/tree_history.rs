@@ -74,10 +74,11 @@ impl TreeHistory {
         }
         let error = if let Change::Error { code } = txn.change { Some(code) } else { None };
         let Some(request) = request.filter(|_| !error.is_some_and(ends_session)) else { return };
-        let (mut model, mut triggers) = (self.versions[previous].model.clone(), Vec::new());
+        let mut model = self.versions[previous].model.clone();
+        let mut triggers = Vec::new();
         let response = model.write(&txn.header, &request.ids, request.op.clone(), &mut triggers);
-        let (expected, is_expiry) =
-            (response.as_ref().err().map(|error| error.number()), matches!(request.op, WriteOp::DeleteContainer { .. }));
+        let expected = response.as_ref().err().map(|error| error.number());
+        let is_expiry = matches!(request.op, WriteOp::DeleteContainer { .. });
         if error != expected {
             let invariant = if is_expiry { Invariant::NodesExpireWhenDue } else { Invariant::StateMachineSafety };
             let detail = format!("{request:?} at 0x{zxid:x} became {:?}, expected {response:?}", txn.change);

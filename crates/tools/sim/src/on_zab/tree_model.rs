@@ -32,7 +32,8 @@ pub(super) struct Trigger {
 impl TreeModel {
     /// Executes a write of a client with the identities `ids`. A failed write changes nothing.
     pub(super) fn write(&mut self, header: &Header, ids: &[Id], op: WriteOp, triggers: &mut Vec<Trigger>) -> Response {
-        let (zxid, time) = (header.position.zxid() as i64, header.time);
+        let zxid = header.position.zxid() as i64;
+        let time = header.time;
         let length = |data: &Option<Bytes>| data.as_ref().map_or(0, |data| data.len() as i32);
         match op {
             WriteOp::Create { path, data, acl, mode, .. } => {

@@ -107,7 +107,8 @@ impl Copier {
         let existing = pairs.iter().filter(|pair| pair.target.is_some());
         let mut on_target: Vec<RequestWithHeader> = existing.flat_map(|pair| read(&self.target, &pair.path)).collect();
         let (on_source, on_target) = try_join!(self.source.send_batch(&mut on_source), self.target.send_batch(&mut on_target))?;
-        let (mut on_source, mut on_target) = (on_source.into_iter(), on_target.into_iter());
+        let mut on_source = on_source.into_iter();
+        let mut on_target = on_target.into_iter();
         let mut parents = Vec::new();
         let mut writes = Vec::new();
         let mut lagging = Vec::new();
@@ -303,7 +304,8 @@ fn is_container_or_ttl(op: &WriteOp) -> bool {
 
 fn make_persistent(op: &mut WriteOp) {
     if let WriteOp::Create { mode, op, .. } = op {
-        (*mode, *op) = (CreateMode::Persistent { sequential: false }, opcode::CREATE);
+        *mode = CreateMode::Persistent { sequential: false };
+        *op = opcode::CREATE;
     }
 }
 

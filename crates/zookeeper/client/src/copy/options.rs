@@ -76,7 +76,8 @@ impl CopyArgs {
             sasl: self.to_sasl.clone(),
         };
         let shared_properties = shared.security_args.properties(&ClientProperties::default())?;
-        let (from_properties, to_properties) = (from.properties(&shared_properties)?, to.properties(&shared_properties)?);
+        let from_properties = from.properties(&shared_properties)?;
+        let to_properties = to.properties(&shared_properties)?;
         use_krb5_conf(&[&from_properties, &to_properties])?;
         let digest = shared.load_digest()?;
         let load = |side, own: &SecurityArgs, properties, auth: &[AuthCredentials]| -> Result<ConnectionArgs> {

@@ -107,7 +107,10 @@ impl CopyProgress {
     /// Resets the per-pass counts.
     pub(super) fn begin_pass(&mut self) {
         self.pass_started = Instant::now();
-        (self.compared, self.ephemeral, self.written, self.stale) = (0, 0, 0, 0);
+        self.compared = 0;
+        self.ephemeral = 0;
+        self.written = 0;
+        self.stale = 0;
         for nodes in [&mut self.type_mismatches, &mut self.target_only, &mut self.kept, &mut self.differing, &mut self.failed] {
             *nodes = NodeCountWithExamples::default();
         }

@@ -41,7 +41,8 @@ pub(super) fn sasl(properties: &ClientProperties) -> Result<Option<Sasl>, Config
         return Ok(None);
     }
     properties.check_resolved(|key| [jaas::PROPERTY, SASL_SECTION].contains(&key))?;
-    let (location, section) = (properties.get(jaas::PROPERTY), properties.get(SASL_SECTION));
+    let location = properties.get(jaas::PROPERTY);
+    let section = properties.get(SASL_SECTION);
     let name = section.unwrap_or(DEFAULT_SECTION);
     let problem = match jaas::read(location, &properties.system()) {
         Ok(Some(config)) => match config.sections.iter().find(|section| section.name == name && !section.modules.is_empty()) {
@@ -67,7 +68,9 @@ fn from_modules(modules: &[LoginModule], properties: &ClientProperties) -> Resul
         return kerberos(module, properties);
     }
     let Some(module) = modules.iter().find(|module| PASSWORD_MODULES.contains(&module.class.as_str())) else {
-        let (class, digest, kerberos) = (&modules[0].class, PASSWORD_MODULES[0], krb5_module::MODULE);
+        let class = &modules[0].class;
+        let digest = PASSWORD_MODULES[0];
+        let kerberos = krb5_module::MODULE;
         return Err(modules[0].error(format!("login module {class} is not supported: use {digest} or {kerberos}")));
     };
     match (module.option("username"), module.option("password")) {

@@ -113,7 +113,8 @@ impl ClientProperties {
 
     /// Sets a property on behalf of a command-line option.
     pub(super) fn set(&mut self, key: &str, value: &str, option: &str) {
-        let (name, location) = (key.to_owned(), KeySource::Variable(option.to_owned()));
+        let name = key.to_owned();
+        let location = KeySource::Variable(option.to_owned());
         self.values.insert(key.to_owned(), SystemPropertyFlag { name, value: value.to_owned(), location, conditional: false });
     }
 

@@ -76,7 +76,8 @@ impl Probe {
     pub(super) async fn identify(&self, args: &ConnectionArgs) -> Option<EnsembleReport> {
         let read_config = async {
             let mut connection = crate::open(&self.address, args, SESSION_TIMEOUT, &Session::default(), 0).await.ok()?;
-            let (session, config) = (connection.session().id, connection.data("/zookeeper/config", false).await);
+            let session = connection.session().id;
+            let config = connection.data("/zookeeper/config", false).await;
             connection.close().await;
             let ensemble: Ensemble = std::str::from_utf8(&config.ok()?.0?).ok()?.parse().ok()?;
             let id = ensemble.servers.keys().find(|id| id.0 as u8 == session.to_be_bytes()[0])?.0;
@@ -109,7 +110,8 @@ impl Probe {
         } else {
             format!("ZooKeeper {}", srvr.version)
         });
-        let (term, is_read_only) = (zxid.unwrap_or(0) >> 32, leader.is_none());
+        let term = zxid.unwrap_or(0) >> 32;
+        let is_read_only = leader.is_none();
         member.facts = Some(MemberFacts { leader, term, applied: zxid, is_read_only, ..MemberFacts::default() });
     }
 }

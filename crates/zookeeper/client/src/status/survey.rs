@@ -96,12 +96,14 @@ impl Survey {
         args: &ConnectionArgs,
     ) {
         let uses_tls = matches!(args.security.transport, Transport::Tls(..));
-        let (mut targets, mut addresses) = (Vec::new(), Vec::new());
+        let mut targets = Vec::new();
+        let mut addresses = Vec::new();
         for (id, server) in &ensemble.servers {
             let reported_port = base.ports.get(&id.0).and_then(|ports| if uses_tls { ports.tls } else { ports.plaintext });
             let listed = if uses_tls { &server.secure_client } else { &server.client };
             let port = reported_port.or(listed.as_ref().map(|client| client.port));
-            let (key, is_seed) = (id.0.to_string(), id.0 == base.id);
+            let key = id.0.to_string();
+            let is_seed = id.0 == base.id;
             let derived = client_address(ensemble, server, port, &seed.address);
             let known = self.addresses.get(&key).cloned();
             let Some(address) = (if is_seed { derived.or(known) } else { known.or(derived) }) else { continue };
@@ -143,7 +145,8 @@ impl Survey {
             if let Some(other) = other.members.iter().find(|other| other.id == member.id)
                 && (has_report(other) || member.contact == Contact::Unknown)
             {
-                (member.contact, member.facts) = (other.contact, other.facts.clone());
+                member.contact = other.contact;
+                member.facts = other.facts.clone();
                 member.version = other.version.clone().or(member.version.take());
             }
         }
@@ -179,7 +182,8 @@ fn is_same(one: &Server, other: &Server) -> bool {
 
 /// Without a known `port`, a server that has its host to itself is assumed to use the same port as the `seed` address.
 fn client_address(ensemble: &Ensemble, server: &Server, port: Option<u16>, seed: &str) -> Option<String> {
-    let (peer, seed) = (server.addresses.first()?.quorum(), HostPort::parse(seed)?);
+    let peer = server.addresses.first()?.quorum();
+    let seed = HostPort::parse(seed)?;
     let on_host = ensemble.servers.values().filter(|other| other.addresses.iter().any(|address| address.host == peer.host));
     let port = port.or((on_host.count() == 1).then_some(seed.port))?;
     let listed = server.client_addresses().find(|client| client.port == port).or(server.client.as_ref());

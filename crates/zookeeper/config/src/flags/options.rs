@@ -4,7 +4,9 @@ use super::super::error::{ConfigError, KeySource};
 
 /// Splits a JDK variable or a VM options file: quotes group whitespace, and there are no escapes or comments.
 pub(super) fn split(text: &[char], source: impl Fn(usize) -> KeySource) -> Result<Vec<(usize, String)>, ConfigError> {
-    let (mut options, mut current, mut quote) = (Vec::new(), None, None);
+    let mut options = Vec::new();
+    let mut current = None;
+    let mut quote = None;
     for (at, &c) in text.iter().enumerate() {
         match quote {
             Some((_, open)) if c == open => quote = None,
@@ -25,7 +27,9 @@ pub(super) fn split(text: &[char], source: impl Fn(usize) -> KeySource) -> Resul
 
 /// Splits an `@file` of the launcher: `#` starts a comment; quotes allow escapes and line continuations, and end with the line.
 pub(super) fn split_argument_file(text: &[char]) -> Vec<(usize, String)> {
-    let (mut options, mut current, mut quote) = (Vec::new(), None, None);
+    let mut options = Vec::new();
+    let mut current = None;
+    let mut quote = None;
     let mut chars = text.iter().copied().enumerate().peekable();
     while let Some((at, c)) = chars.next() {
         let mut push = |c| current.get_or_insert((at, String::new())).1.push(c);

@@ -263,7 +263,8 @@ impl ShellVariableParser<'_, '_> {
 
     /// Expands `$NAME`, `${NAME:-…}`, `$(…)` or a command in backticks.
     fn expand(&mut self, word: &mut Vec<CharWithOrigin>) -> Result<(), ConfigError> {
-        let (origin, open_line) = (self.origin(), self.line);
+        let origin = self.origin();
+        let open_line = self.line;
         match (self.peek(0), self.peek(1)) {
             (Some('`'), _) => {
                 self.skip(1);
@@ -305,7 +306,9 @@ impl ShellVariableParser<'_, '_> {
 
     /// Consumes a balanced pair of brackets and returns the text between them.
     fn enclosed(&mut self, open: char, close: char) -> Result<String, ConfigError> {
-        let (open_line, mut inner, mut depth) = (self.line, String::new(), 0);
+        let open_line = self.line;
+        let mut inner = String::new();
+        let mut depth = 0;
         loop {
             let ch = self.peek(0).ok_or_else(|| self.unmatched(open_line, open))?;
             self.skip(1);
@@ -340,7 +343,9 @@ impl ShellVariableParser<'_, '_> {
             }
         };
         let rest = alternative.chars().collect();
-        let (path, depth, is_conditional) = (self.path, self.depth, self.is_conditional);
+        let path = self.path;
+        let depth = self.depth;
+        let is_conditional = self.is_conditional;
         ShellVariableParser { script: self.script, path, rest, at: 0, line, depth, is_conditional }.word(true)
     }
 }

@@ -102,7 +102,8 @@ mod tests {
     #[test]
     fn only_what_the_library_would_misread_needs_translation() {
         let directory = tempfile::tempdir().unwrap();
-        let (file, included) = (directory.path().join("main.cfg"), directory.path().join("realms.conf"));
+        let file = directory.path().join("main.cfg");
+        let included = directory.path().join("realms.conf");
         let (defaults, realms) = CLEAN.split_at(CLEAN.find("[realms]").unwrap());
         std::fs::write(included, defaults.replace("libdefaults", "LibDefaults")).unwrap();
         for (text, is_needed) in [

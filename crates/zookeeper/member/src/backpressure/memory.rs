@@ -66,7 +66,8 @@ impl Connections {
         let Some(connection) = self.table.get(id) else { return };
 
         // Waiting frees neither events nor identities. They may exceed the limit by 3/4, which their largest holder reaches first.
-        let (total, limit) = (self.table.buffered_bytes(), self.memory.limit);
+        let total = self.table.buffered_bytes();
+        let limit = self.memory.limit;
         let bytes = if total > limit { connection.event_bytes.min(connection.output.len()) + connection.id_bytes() } else { 0 };
         if bytes > SMALL_BUFFER_BYTES && total + bytes > limit + limit / 4 * 3 {
             self.log_event(id, ConnectionEventKind::OutOfMemory { bytes });
@@ -153,7 +154,8 @@ impl Connections {
             }
 
             total = total.saturating_add(wanted);
-            (connection.awaits_memory, connection.is_blocked) = (false, false);
+            connection.awaits_memory = false;
+            connection.is_blocked = false;
             self.table.mark_dirty(id);
             false
         });

@@ -13,7 +13,8 @@ impl Harness {
     /// Creates a harness with a hold of 1 s, and a client with a timeout of 10 s that has created `/a`.
     pub(super) fn holding(local_sessions: bool) -> (Harness, ConnectionId) {
         let mut harness = Harness::with(|settings| {
-            (settings.election_hold, settings.session_leases) = (Duration::from_secs(1), true);
+            settings.election_hold = Duration::from_secs(1);
+            settings.session_leases = true;
             settings.tree.local_sessions = local_sessions;
         });
         harness.enable_relays();
@@ -237,7 +238,8 @@ fn session_is_held_for_half_its_timeout_but_a_handshake_is_not() {
         let (mut harness, id) = Harness::holding(false);
         harness.connections.settings.session_hold_max = Duration::from_millis(hold_max_ms);
         harness.lose_leader();
-        let (early, late) = (harness.connect(), harness.connect());
+        let early = harness.connect();
+        let late = harness.connect();
         harness.send(early, &connect_request(0, Bytes::new(), 0));
         harness.advance(999);
         assert!(!harness.is_closed(early));
@@ -279,7 +281,9 @@ fn hold_ends_on_timeout_snapshot_read_only_mode_or_leading_without_clients() {
 #[test]
 fn handshakes_complete_under_the_next_leader() {
     let (mut harness, first) = Harness::holding(false);
-    let (session, resuming, new) = (harness.session(first), harness.connect(), harness.connect());
+    let session = harness.session(first);
+    let resuming = harness.connect();
+    let new = harness.connect();
     harness.send(resuming, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
     harness.lose_leader();
     harness.send(new, &connect_request(0, Bytes::new(), 0));
@@ -431,10 +435,12 @@ fn hold_ends_if_the_leader_would_report_the_sessions_as_moved() {
         [(true, 1, 2, true), (false, 1, 3, true), (false, 1, 2, false), (true, 2, 3, false)]
     {
         let (mut harness, id) = Harness::holding(false);
-        (harness.has_legacy_leader, harness.role) = (is_legacy, observer_of(2));
+        harness.has_legacy_leader = is_legacy;
+        harness.role = observer_of(2);
         harness.set_serving(true);
         harness.lose_leader();
-        (harness.epoch, harness.role) = (epoch, observer_of(master));
+        harness.epoch = epoch;
+        harness.role = observer_of(master);
         harness.find_leader();
         assert_eq!(harness.is_closed(id), is_closed, "{case:?}");
     }
@@ -443,7 +449,8 @@ fn hold_ends_if_the_leader_would_report_the_sessions_as_moved() {
 #[test]
 fn client_cannot_resume_the_id_of_a_confirmation() {
     let (mut harness, _) = Harness::holding(false);
-    let (id, session) = (harness.connect(), i64::MIN + 2);
+    let id = harness.connect();
+    let session = i64::MIN + 2;
     harness.send(id, &connect_request(session, Bytes::copy_from_slice(&password(session)), 0));
     assert!(harness.is_closed(id) && harness.connections.take_requests().is_empty());
 }

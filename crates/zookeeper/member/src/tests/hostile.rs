@@ -49,7 +49,8 @@ fn malformed_records_do_not_panic() {
 #[test]
 fn unread_watch_events_are_buffered() {
     let mut harness = Harness::new();
-    let (watcher, writer) = (harness.client(), harness.client());
+    let watcher = harness.client();
+    let writer = harness.client();
     let add = zookeeper_wire::client::RequestBody::AddWatch { path: "/".to_owned(), mode: znodes::AddMode::PersistentRecursive };
     harness.call(watcher, &RequestWithHeader { xid: 1, op: opcode::ADD_WATCH, request: add });
     harness.call(writer, &RequestWithHeader::write(0, create("/a", "")));

@@ -7,7 +7,8 @@ use zookeeper_wire::session::password;
 
 fn harness(upgrades: bool) -> Harness {
     Harness::with(|settings| {
-        (settings.tree.local_sessions, settings.tree.upgrade_local_sessions) = (true, upgrades);
+        settings.tree.local_sessions = true;
+        settings.tree.upgrade_local_sessions = upgrades;
         settings.tree.tick = Duration::from_secs(1);
     })
 }
@@ -65,7 +66,8 @@ fn rejection_behind_a_write_has_the_zxid_of_that_write() {
     harness.call(id, &RequestWithHeader::write(2, create("/b", "")));
     harness.call(id, &RequestWithHeader::write(3, ephemeral("/e")));
     harness.run_iteration();
-    let (zxid, reply) = (harness.tree.applied().zxid() as i64, Err(znodes::ErrorCode::EphemeralOnLocalSession.number()));
+    let zxid = harness.tree.applied().zxid() as i64;
+    let reply = Err(znodes::ErrorCode::EphemeralOnLocalSession.number());
     assert_eq!(harness.receive(id).pop(), Some(FrameFromServer::Reply { xid: 3, zxid, reply }));
 }
 

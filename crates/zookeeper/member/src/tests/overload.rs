@@ -192,7 +192,8 @@ fn frozen_reader_is_disconnected_only_after_its_session_timeout_and_if_others_wa
     for (count, is_contended) in [(8, false), (12, true)] {
         let mut harness = Harness::limited(20);
         let readers = harness.large_readers(count);
-        let (frozen, slow) = (readers[0], readers[1]);
+        let frozen = readers[0];
+        let slow = readers[1];
         for is_overdue in [false, true] {
             harness.call(frozen, &PING);
             harness.connections.table.get_mut(slow).expect("connection exists").on_sent(1, harness.now);

@@ -24,7 +24,8 @@ fn pairs_share_a_commit_and_each_read_sees_only_earlier_writes() {
         harness.call(id, &RequestWithHeader::write(xid, set("/a", data)));
         harness.call(id, &RequestWithHeader::read(xid + 1, get("/a"), false));
     }
-    let (mut entries, mut tokens) = (Vec::new(), Vec::new());
+    let mut entries = Vec::new();
+    let mut tokens = Vec::new();
     for (token, request) in harness.connections.take_requests().writes {
         let position = Position::new(1, harness.tree.applied().index + 1 + entries.len() as u64);
         let data = zookeeper_wire::txn::encode(&harness.tree.prepare(position, WallTime::default(), ME, request));

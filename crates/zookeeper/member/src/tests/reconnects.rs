@@ -188,7 +188,8 @@ fn held_global_session_does_not_write_after_a_leader_that_may_not_record_moves()
         [(false, 0, false, true), (true, 0, false, false), (false, 1, false, false), (true, 1, true, true)]
     {
         let (mut harness, id) = Harness::holding(is_local);
-        (harness.has_legacy_leader, harness.role) = (is_legacy, Role::Follower { leader: Some(OTHER) });
+        harness.has_legacy_leader = is_legacy;
+        harness.role = Role::Follower { leader: Some(OTHER) };
         harness.set_serving(true);
         harness.confirm();
         harness.epoch += skipped_epochs;
@@ -200,7 +201,8 @@ fn held_global_session_does_not_write_after_a_leader_that_may_not_record_moves()
 #[test]
 fn zxids_of_replies_never_decrease() {
     let mut harness = Harness::new();
-    let (id, writer) = (harness.client(), harness.client());
+    let id = harness.client();
+    let writer = harness.client();
     harness.call(id, &RequestWithHeader::write(1, create("/a", "one")));
     harness.call(id, &RequestWithHeader::read(2, get("/a"), false));
     harness.call(id, &sync(3));

@@ -229,7 +229,8 @@ fn published_node_count_is_bounded() {
     let node = harness.tree.share("/a").expect("node exists");
     let numbered_node =
         |number| PublishedNode { node: PublishableNode { path: format!("/{number}").into(), ..node.clone() }, children: None };
-    let (nodes, until) = ((0..NODES_MAX).map(numbered_node).collect(), Instant::NEVER);
+    let nodes = (0..NODES_MAX).map(numbered_node).collect();
+    let until = Instant::NEVER;
     harness.relays.as_mut().expect("relays are enabled").update(PublishedUpdate(UpdateKind::Publish {
         nodes,
         zxid: 0,
@@ -323,9 +324,11 @@ fn predecoded_write_is_not_decoded_again() {
     // The relay serves the read, so the server's stream offset differs from the client's.
     let requests = |data| framed(&[RequestWithHeader::read(2, get("/a"), false), RequestWithHeader::write(3, set("/a", data))]);
     let relays = harness.relays.as_mut().expect("relays are enabled");
-    let (relay, decoded) = (relays.relays.entry(client).or_default(), WriteDecoder::new(1000).decode(&requests("decoded")));
+    let relay = relays.relays.entry(client).or_default();
+    let decoded = WriteDecoder::new(1000).decode(&requests("decoded"));
     assert_eq!(relay.receive(&relays.published, harness.now, &requests("the raw"), decoded), 1);
-    let (bytes, decoded) = (relay.take_input(usize::MAX), relay.take_decoded());
+    let bytes = relay.take_input(usize::MAX);
+    let decoded = relay.take_decoded();
     harness.connections.add_decoded(client, decoded);
     harness.with_view(|connections, view| connections.receive(view, client, &bytes));
     assert_eq!(harness.connections.take_requests().writes[0].1.op, set("/a", "decoded"));
@@ -357,7 +360,8 @@ fn replies_do_not_depend_on_chunk_size() {
 #[test]
 fn decoder_resyncs_after_split_frame_and_bounds_memory() {
     let write = framed(&[RequestWithHeader::write(3, set("/a", "two"))]);
-    let (one, many) = (WriteDecoder::new(1000).decode(&write).bytes(), write.repeat(100_000));
+    let one = WriteDecoder::new(1000).decode(&write).bytes();
+    let many = write.repeat(100_000);
     for split in 1..write.len() {
         let mut decoder = WriteDecoder::new(1000);
         assert_eq!(decoder.decode(&many[..split]).bytes(), 0);
@@ -374,7 +378,9 @@ fn decoded_writes_are_kept_unless_memory_is_low() {
         let relays = harness.relays.as_mut().expect("relays are enabled");
         let relay = relays.relays.entry(client).or_default();
         relay.receive(&relays.published, harness.now, &requests("the raw"), WriteDecoder::new(1000).decode(&requests("decoded")));
-        let (first, decoded, rest) = (relay.take_input(10), relay.take_decoded(), relay.take_input(usize::MAX));
+        let first = relay.take_input(10);
+        let decoded = relay.take_decoded();
+        let rest = relay.take_input(usize::MAX);
         let other = harness.connections.connect(([10, 0, 0, 9], 1).into(), harness.now, WallTime::default()).expect("accepted");
         harness.connections.table.get_mut(other).expect("connection exists").output = BytesMut::zeroed(others_bytes);
         harness.connections.account_memory(other);

@@ -160,7 +160,8 @@ fn rejected_write_closes_connection() {
 #[test]
 fn pipelining_client_leaves_half_of_window_free() {
     let mut harness = Harness::with(|settings| settings.window_bytes = 4_000);
-    let (id, other) = (harness.client(), harness.client());
+    let id = harness.client();
+    let other = harness.client();
     (1..=20).for_each(|xid| harness.call(id, &RequestWithHeader::write(xid, create(&format!("/{xid}"), ""))));
     assert_eq!(harness.connections.submissions.queued.writes.len(), 4);
     assert!(!harness.connections.wants_input(id));

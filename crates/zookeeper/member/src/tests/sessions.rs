@@ -111,7 +111,8 @@ fn touches_are_collected_on_leader_timer_and_follower_ping() {
     let mut harness = Harness::new();
     let id = harness.client();
     let session = harness.connections.session_of(id).expect("connection is open");
-    let (timer, ping) = (ReplicaInput::Timeout, ReplicaInput::Report(replica::ProtocolReport::Pinged));
+    let timer = ReplicaInput::Timeout;
+    let ping = ReplicaInput::Report(replica::ProtocolReport::Pinged);
     let (leader, follower) = (Role::Leader, Role::Follower { leader: Some(NodeId(2)) });
     harness.now = harness.now + Duration::from_secs(3);
     assert_eq!(harness.connections.before_event(&timer, follower, harness.now), None);
@@ -141,7 +142,8 @@ fn touch_survives_connection_loss() {
 #[test]
 fn idle_connection_is_closed() {
     let mut harness = Harness::new();
-    let (idle, client) = (harness.connect(), harness.client());
+    let idle = harness.connect();
+    let client = harness.client();
     harness.now = harness.now + Duration::from_secs(15);
     harness.call(client, &RequestWithHeader::read(1, get("/"), false));
     harness.now = harness.now + Duration::from_secs(6);
@@ -192,7 +194,8 @@ fn leaderless_server_serves_read_only_clients() {
     harness.call(writer, &RequestWithHeader::write(1, create("/a", "x")));
     harness.run_iteration();
     let global = harness.connections.session_of(writer).expect("connection is open");
-    (harness.serving, harness.read_only) = (false, true);
+    harness.serving = false;
+    harness.read_only = true;
     harness.connections.on_serving(false);
     harness.finish_iteration();
 

@@ -8,7 +8,8 @@ use zookeeper_wire::opcode;
 #[test]
 fn event_precedes_read_that_observes_change() {
     let mut harness = Harness::new();
-    let (watcher, writer) = (harness.client(), harness.client());
+    let watcher = harness.client();
+    let writer = harness.client();
     harness.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/a".to_owned() }, true));
     assert_eq!(harness.received(watcher), ["1 error -101"]);
     harness.call(writer, &RequestWithHeader::write(1, create("/a", "x")));
@@ -22,7 +23,8 @@ fn event_precedes_read_that_observes_change() {
 #[test]
 fn sync_reply_zxid_precedes_pending_events() {
     let mut harness = Harness::new();
-    let (watcher, writer) = (harness.client(), harness.client());
+    let watcher = harness.client();
+    let writer = harness.client();
     harness.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/a".to_owned() }, true));
     harness.receive(watcher);
     // Within one iteration, the sync completes and then a write is applied.
@@ -88,7 +90,8 @@ fn set_watches_delivers_missed_events() {
 #[test]
 fn watcher_without_read_permission_gets_no_event() {
     let mut harness = Harness::new();
-    let (watcher, writer) = (harness.client(), harness.client());
+    let watcher = harness.client();
+    let writer = harness.client();
     harness.call(watcher, &RequestWithHeader::read(1, QueryOp::Exists { path: "/secret".to_owned() }, true));
     let mut secret = create("/secret", "");
     if let WriteOp::Create { acl, .. } = &mut secret {
@@ -103,7 +106,8 @@ fn watcher_without_read_permission_gets_no_event() {
 #[test]
 fn changed_acl_applies_to_set_and_resumed_watches() {
     let mut harness = Harness::new();
-    let (permitted, revoked) = (harness.client(), harness.client());
+    let permitted = harness.client();
+    let revoked = harness.client();
     let auth = RequestBody::Auth { scheme: "digest".to_owned(), auth: Some(Bytes::from_static(b"owner:pw")) };
     harness.call(permitted, &RequestWithHeader { xid: -4, op: opcode::AUTH, request: auth });
     harness.call(permitted, &RequestWithHeader::write(1, create("/a", "")));
@@ -148,7 +152,8 @@ fn disconnect_removes_watches() {
 #[test]
 fn orphaned_watches_are_swept_incrementally_and_never_fire() {
     let mut harness = Harness::new();
-    let (leaving, remaining) = (harness.client(), harness.client());
+    let leaving = harness.client();
+    let remaining = harness.client();
     for (xid, number) in (1..).zip(0..2_500) {
         harness.call(leaving, &RequestWithHeader::read(xid, QueryOp::Exists { path: format!("/{number:04}") }, true));
     }
@@ -184,7 +189,8 @@ fn watch_count_never_exceeds_peak_of_live_watches() {
 #[test]
 fn large_set_watches_yields_to_other_clients() {
     let mut harness = Harness::new();
-    let (reconnected, other) = (harness.client(), harness.client());
+    let reconnected = harness.client();
+    let other = harness.client();
     let exist = (0..2_500).map(|number| format!("/{number:04}")).collect();
     let renewal = SetWatches { relative_zxid: 1, exist, data: vec!["/gone".to_owned()], ..SetWatches::default() };
     harness.call(reconnected, &RequestWithHeader { xid: -8, op: opcode::SET_WATCHES, request: RequestBody::SetWatches(renewal) });

@@ -87,7 +87,8 @@ impl BackupCommand {
         let from = caller.address;
         let (sender, receiver) = oneshot::channel();
         let requested_name = command_name(clients, request.uri().path()).unwrap_or_default().to_owned();
-        let (task_clients, last_runs) = (clients.clone(), last_runs.clone());
+        let task_clients = clients.clone();
+        let last_runs = last_runs.clone();
 
         spawn_local(clients.core().panic_watch.task(async move {
             let (head, mut body) = request.into_parts();
@@ -182,13 +183,17 @@ impl BackupCommand {
 
     /// Allows each command once per interval (Java: `RateLimiter.allow`), and one restore at a time.
     fn check_rate_limit(self, clients: &Clients, last: &LastRuns) -> Result<(), Rejection> {
-        let (core, is_restore) = (clients.core(), self == BackupCommand::Restore);
-        let (last, interval) = (if is_restore { &last.restore } else { &last.snapshot }, core.config().admin_interval);
+        let core = clients.core();
+        let is_restore = self == BackupCommand::Restore;
+        let last = if is_restore { &last.restore } else { &last.snapshot };
+        let interval = core.config().admin_interval;
         let remaining = last.get().map_or(Duration::ZERO, |last| interval.saturating_sub(last.elapsed()));
         let reason = if is_restore && core.shared.is_restoring.load(Ordering::Relaxed) {
             "another restore is in progress".to_owned()
         } else if !remaining.is_zero() {
-            let (name, seconds, interval) = (self.name(), remaining.as_secs() + 1, interval.as_millis());
+            let name = self.name();
+            let seconds = remaining.as_secs() + 1;
+            let interval = interval.as_millis();
             format!("{name} is limited to once per {interval} ms (admin.rateLimiterIntervalInMS): retry in {seconds} s")
         } else {
             last.set(Some(Instant::now()));

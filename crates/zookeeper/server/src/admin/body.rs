@@ -165,7 +165,8 @@ impl ListSink for JsonFieldWriter {
         if self.has_fields {
             self.text += "\n    ],";
         }
-        (self.has_fields, self.has_values) = (true, false);
+        self.has_fields = true;
+        self.has_values = false;
         self.text += "\n    ";
         match name {
             SessionOrPath::Session(id) => self.text += &format!("\"{id}\""),

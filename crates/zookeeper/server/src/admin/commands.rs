@@ -232,7 +232,8 @@ fn dirs(clients: &Clients, _: &Call<'_>) -> CommandReply {
 }
 
 fn dump(clients: &Clients, _: &Call<'_>) -> CommandReply {
-    let (tree, now) = (clients.core().tree(), clients.core().clock().now());
+    let tree = clients.core().tree();
+    let now = clients.core().clock().now();
     let expiries = tree.session_expiries().into_iter().map(|(at, sessions)| {
         let millis = (wall().0 + at.since(now)).as_millis();
         (millis.to_string(), sessions.into_iter().map(Json::from).collect())
@@ -315,8 +316,10 @@ fn observers(clients: &Clients, _: &Call<'_>) -> CommandReply {
 }
 
 fn server_stats(clients: &Clients) -> Fields {
-    let (core, connections) = (clients.core(), clients.connections());
-    let (totals, tree) = (connections.totals(), core.tree());
+    let core = clients.core();
+    let connections = clients.connections();
+    let totals = connections.totals();
+    let tree = core.tree();
     let (data, log) = data_dirs(core.config());
     let response = sizes(totals.response_bytes);
 

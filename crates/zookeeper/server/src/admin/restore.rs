@@ -52,7 +52,8 @@ pub(super) async fn restore(
     };
     let config = core.tree().config_node();
     let snapshot = core.uploads.seal(upload, position, config).await.map_err(internal_error)?.map_err(internal_error)?;
-    let (installs, (reply, receiver)) = (core.installs.get(), oneshot::channel());
+    let installs = core.installs.get();
+    let (reply, receiver) = oneshot::channel();
     core.admin_request(AdminRequest::Replace(PreparedRestore { snapshot, leader_epoch, epoch_floor, reply }));
     receiver.await.map_err(|_| internal_error("server is shutting down"))?.map_err(unavailable)?;
     wait_for_commit(core, installs).await?;
@@ -145,7 +146,8 @@ async fn choose_epoch_floor(core: &ReplicaThreadState, upload: &UploadedTree) ->
 /// Requests leadership transfers until this server is the leader or `initLimit` expires.
 async fn acquire_leadership(core: &ReplicaThreadState) {
     let is_leader = || core.serving() && core.protocol().established.is_some();
-    let (started, mut tried_epochs) = (Instant::now(), SmallSet::new());
+    let started = Instant::now();
+    let mut tried_epochs = SmallSet::new();
     while !is_leader() && tried_epochs.len() < TRANSFERS_MAX && started.elapsed() < core.config().init_timeout() {
         if core.serving() {
             tried_epochs.insert(core.status().epoch);

@@ -80,7 +80,8 @@ impl SnapshotNodes {
         let needs_superuser = if command == BackupCommand::Snapshot { superuser_only.snapshot } else { superuser_only.restore };
 
         let users = request.ids.iter().filter_map(|id| clients.usage.user_name(id));
-        let (users, address) = (users.collect::<Vec<_>>().join(","), request.client);
+        let users = users.collect::<Vec<_>>().join(",");
+        let address = request.client;
         let actor = Actor { address: Some(address), session: None, users: &users };
 
         let admitted = if needs_superuser && !request.ids.iter().any(Id::is_superuser) {
@@ -107,7 +108,8 @@ impl SnapshotNodes {
         let ids = request.ids.to_vec();
         let deadline = Instant::now() + UPLOAD_GRACE;
         self.upload.replace(Some(Upload { token: token.clone(), pieces: Some(pieces), deadline, result: None }));
-        let (upload, piece_bytes) = (self.upload.clone(), PIECE_BYTES.min(clients.core().config().jute_max / 2));
+        let upload = self.upload.clone();
+        let piece_bytes = PIECE_BYTES.min(clients.core().config().jute_max / 2);
 
         spawn_local(clients.core().panic_watch.clone().task(async move {
             let pieces = futures_util::stream::poll_fn(|cx| receiver.poll_recv(cx));
@@ -125,7 +127,8 @@ impl SnapshotNodes {
 
     fn begin_download(&self, token: &str, request: &VirtualRequest<'_>) {
         self.downloads.borrow_mut().insert(token.to_owned(), (request.tree.frozen_snapshot(PIECE_BYTES), Instant::now()));
-        let (downloads, token) = (self.downloads.clone(), token.to_owned());
+        let downloads = self.downloads.clone();
+        let token = token.to_owned();
         spawn_local(async move {
             let deadline = || downloads.borrow().get(&token).map(|(_, used)| *used + DOWNLOAD_IDLE_MAX);
             while let Some(deadline) = deadline().filter(|deadline| *deadline > Instant::now()) {

@@ -27,8 +27,11 @@ pub(super) async fn response<B>(clients: &Rc<Clients>, request: &Request<B>) -> 
 /// Builds this server's view of the ensemble. Servers are named by their ids.
 async fn view(clients: &Clients) -> ClusterView {
     let facts = cluster_facts(clients).await;
-    let (core, now) = (clients.core(), wall_ms());
-    let (status, protocol, me) = (core.status(), core.protocol(), core.config().me());
+    let core = clients.core();
+    let now = wall_ms();
+    let status = core.status();
+    let protocol = core.protocol();
+    let me = core.config().me();
     let zxid = |position: Position| format!("0x{:x}", position.zxid());
     let is_leader = core.serving() && status.role == Role::Leader;
     let learners: SmallMap<NodeId, zab::LearnerStatus> = protocol.learners.iter().copied().collect();
@@ -44,9 +47,11 @@ async fn view(clients: &Clients) -> ClusterView {
         ..Member::default()
     };
 
-    let (mut members, mut links) = (vec![local], Vec::new());
+    let mut members = vec![local];
+    let mut links = Vec::new();
     for &id in core.servers().servers.keys().filter(|&&id| id != me) {
-        let (state, learner) = (core.shared.links.state_of(id), learners.get(&id));
+        let state = core.shared.links.state_of(id);
+        let learner = learners.get(&id);
         links.push(Link { between: [me.to_string(), id.to_string()], state, heard: core.received_bytes(id) });
         members.push(Member {
             id: id.to_string(),

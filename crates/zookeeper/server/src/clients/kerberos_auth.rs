@@ -57,7 +57,8 @@ pub(super) async fn dispatch_tokens(clients: Rc<Clients>) {
 
 async fn verify_token(clients: Rc<Clients>, pool: BlockingPool, id: ConnectionId, token: Vec<u8>) {
     let kerberos = clients.core.config().client_kerberos.as_ref().expect("tokens arrive only if Kerberos is configured");
-    let (acceptor, handshake) = (kerberos.acceptor.clone(), clients.kerberos_logins.handshakes.borrow_mut().remove(&id));
+    let acceptor = kerberos.acceptor.clone();
+    let handshake = clients.kerberos_logins.handshakes.borrow_mut().remove(&id);
     let outcome = match pool.run(move || acceptor.step(handshake, &token)).await {
         Ok(Ok(HandshakeStep::Challenge(handshake, token))) => {
             clients.kerberos_logins.handshakes.borrow_mut().insert(id, handshake);

@@ -36,7 +36,8 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Accepts clients on the plaintext and TLS ports, and starts the tasks that maintain their connections.
 pub(crate) fn serve(clients: &Rc<Clients>, plain: Vec<ReservedPort>, secure: Vec<ReservedPort>) -> Result<(), StartError> {
-    let (core, panic_watch) = (&clients.core, &clients.core.panic_watch);
+    let core = &clients.core;
+    let panic_watch = &clients.core.panic_watch;
     let tls = &core.config().client_tls;
     let plain_port_mode = tls.clone().filter(|tls| tls.port_unification).map_or(Encryption::None, Encryption::Optional);
     if let Some(tls) = tls {
@@ -159,8 +160,10 @@ async fn accept(clients: Rc<Clients>, port: ClientPort, mut listener: TcpListene
         }
     }
 
-    let (encryption, handshake_permits) = (Rc::new(encryption), Arc::new(Semaphore::new(HANDSHAKES_MAX)));
-    let (handshakes_per_ip, descriptors) = (Rc::default(), ClientDescriptors::new(0));
+    let encryption = Rc::new(encryption);
+    let handshake_permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
+    let handshakes_per_ip = Rc::default();
+    let descriptors = ClientDescriptors::new(0);
     let mut stopping = clients.stopping.subscribe();
     let mut withdrawal = clients.withdrawal.subscribe();
     if clients.core.config().management.is_some() {

@@ -57,7 +57,9 @@ impl SocketThreads {
     /// the handshake result.
     pub(super) fn serve(&self, socket: TcpStream, address: SocketAddr, tls: Option<(ClientTls, bool)>) -> Arc<Mailbox> {
         let mailbox = Arc::new(Mailbox::default());
-        let (mailbox_end, published, clock) = (ClientThreadMailboxEnd(mailbox.clone()), self.published.clone(), self.clock);
+        let mailbox_end = ClientThreadMailboxEnd(mailbox.clone());
+        let published = self.published.clone();
+        let clock = self.clock;
         let decoder = WriteDecoder::new(self.frame_bytes_max);
 
         self.threads.serve(socket, move |socket| {

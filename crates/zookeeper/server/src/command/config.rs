@@ -144,11 +144,13 @@ fn recover_membership(values: &ConfiguredValues, config: &mut Config, warnings: 
     let chosen =
         zookeeper_member::stored_membership::choose(&config.ensemble, std::mem::take(&mut reconfig.pending), &stored, warnings)
             .map_err(|error| ConfigError::DataDir(error.to_string()))?;
-    (config.ensemble, reconfig.pending) = (chosen.active, chosen.pending);
+    config.ensemble = chosen.active;
+    reconfig.pending = chosen.pending;
 
     let local = config.own_server().unwrap_or(&configured).for_listening(&configured, is_tls_only);
     let addresses = |port: ClientPort| {
-        let (before, after) = (port.listed(&configured), port.listed(&local));
+        let before = port.listed(&configured);
+        let after = port.listed(&local);
         let has_moved = local.addresses != configured.addresses || config.is_reconfigured() && before != after;
         match (after, port.configured(config)) {
             (Some(listed), Some(address)) if !has_moved && address.port() == listed.port => {
@@ -295,7 +297,8 @@ fn apply_timeouts_and_limits(values: &ConfiguredValues, config: &mut Config) -> 
     config.min_session_timeout = millis("minSessionTimeout").unwrap_or(2 * config.tick);
     config.max_session_timeout = millis("maxSessionTimeout").unwrap_or(20 * config.tick);
     if config.min_session_timeout > config.max_session_timeout {
-        let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
+        let min = config.min_session_timeout.as_millis();
+        let max = config.max_session_timeout.as_millis();
         let name = if values.is_set("minSessionTimeout") { "minSessionTimeout" } else { "maxSessionTimeout" };
         return Err(
             values.invalid(name, &format!("is invalid: the minimum session timeout ({min} ms) exceeds the maximum ({max} ms)"))

@@ -146,7 +146,8 @@ mod tests {
     fn existing_files_are_not_overwritten() {
         let root = tempfile::tempdir().expect("create temp dir");
         let path_of = |name: &str| root.path().join(name).display().to_string();
-        let (data, conf) = (path_of("data"), path_of("conf"));
+        let data = path_of("data");
+        let conf = path_of("conf");
         fs::create_dir(&conf).expect("create directory");
         let variables = |id| {
             let dirs = [("ZOO_DATA_LOG_DIR", path_of("log")), ("ZOO_LOG_DIR", path_of("logs"))];

@@ -64,7 +64,8 @@ fn inspect(path: &Path) -> Result<CheckReport, ConfigError> {
     facts.push(("metrics", format_address(config.metrics_address)));
     facts.extend(config.audit.as_ref().map(|audit| ("audit log", audit.output.to_string())));
 
-    let (min, max) = (config.min_session_timeout.as_millis(), config.max_session_timeout.as_millis());
+    let min = config.min_session_timeout.as_millis();
+    let max = config.max_session_timeout.as_millis();
     facts.push(("sessions", format!("time out after {min} to {max} ms, as requested by the client")));
     let purge = config.purge_interval.map_or("off".to_owned(), |interval| {
         format!("every {} s, keeps {} snapshots", interval.as_secs(), config.snapshots_kept)

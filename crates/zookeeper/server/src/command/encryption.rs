@@ -161,7 +161,8 @@ fn apply_client_auth(values: &ConfiguredValues, side: TlsKeyPrefix, settings: &m
             _ => return Err(values.invalid(auth_key, "must be none, want or need")),
         };
 
-    let (verify_key, verify_client_key) = (side.key("hostnameVerification"), side.key("clientHostnameVerification"));
+    let verify_key = side.key("hostnameVerification");
+    let verify_client_key = side.key("clientHostnameVerification");
     settings.check_client_addresses = values.is_true(verify_key) && values.is_true(verify_client_key);
     if values.is_set(verify_client_key) && values.is_true(verify_client_key) {
         if !values.is_true(verify_key) {

@@ -57,7 +57,8 @@ fn acceptor(values: &ConfiguredValues, module: &LoginModule, warnings: &mut Vec<
     acceptor.check().map_err(|error| module.error(error))?;
     // Java also logs in at startup, unless this option is off. Only warn: accepting a ticket needs no KDC.
     if !values.is_probe && (module.option("isInitiator").is_none() || module.is_enabled("isInitiator")) {
-        let ((sender, result), acceptor) = (mpsc::channel(), acceptor.clone());
+        let (sender, result) = mpsc::channel();
+        let acceptor = acceptor.clone();
         let _ = std::thread::Builder::new().name("kerberos".to_owned()).spawn(move || sender.send(acceptor.check_with_kdc()));
         if let Ok(Err(error)) = result.recv_timeout(KDC_TIMEOUT) {
             warnings.push(format!(

@@ -65,7 +65,8 @@ pub fn load(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<Conf
 }
 
 fn values(path: &Path, names: &PodNames, ordinal: u8, size: u8) -> Result<ConfiguredValues, ConfigError> {
-    let (mut keys, flags) = (properties::load(path)?, || server_flags(path.parent()));
+    let mut keys = properties::load(path)?;
+    let flags = || server_flags(path.parent());
     let values = ConfiguredValues::from_properties(path, keys.clone(), flags()?)?;
     if let Some(reserved) = keys.iter().find(|property| RESERVED_KEYS.iter().any(|key| property.key.starts_with(key))) {
         let message = format!("{} is not supported by `quorate pod`, which manages the membership; remove it", reserved.key);

@@ -99,7 +99,8 @@ impl ConfiguredValues {
                 continue;
             }
             let Property { key: name, value, line } = property;
-            let (key, location) = (keys::find(&name), self.location(line));
+            let key = keys::find(&name);
+            let location = self.location(line);
             if key.is_none_or(|key| key.lookup != JavaKeyLookup::File) {
                 self.system_properties.define(format!("zookeeper.{name}"), Ok(value.clone()));
             }

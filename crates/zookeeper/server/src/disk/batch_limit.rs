@@ -30,14 +30,16 @@ impl BatchLimit {
     /// Removes the next batch from `queue`, and returns it with its size, which never exceeds the limit. A larger write is a batch by
     /// itself, and the log syncs it in parts.
     pub(super) fn take<'a>(&self, queue: &mut &'a [Persist]) -> (&'a [Persist], usize) {
-        let (mut count, mut bytes) = (0, 0);
+        let mut count = 0;
+        let mut bytes = 0;
         for persist in *queue {
             let entries = persist.append.iter().flat_map(|append| &append.entries);
             let size: usize = entries.map(|entry| entry.data.len() + RECORD_OVERHEAD_BYTES).sum();
             if count > 0 && bytes + size > self.bytes {
                 break;
             }
-            (count, bytes) = (count + 1, bytes + size);
+            count += 1;
+            bytes += size;
         }
         let (batch, rest) = queue.split_at(count);
         *queue = rest;
@@ -71,7 +73,8 @@ mod tests {
         let entry = Entry { position: Position::ZERO, kind: EntryKind::Command, data: vec![0; 200_000].into() };
         let append = Some(Append { after: Position::ZERO, entries: vec![entry] });
         let writes = vec![Persist { ticket: Ticket(1), hard_state: None, append }; 300];
-        let (mut limit, mut queue) = (BatchLimit::new((1 << 20, 64 << 20), Duration::from_secs(2)), &writes[..]);
+        let mut limit = BatchLimit::new((1 << 20, 64 << 20), Duration::from_secs(2));
+        let mut queue = &writes[..];
         let mut durations = Vec::new();
         while !queue.is_empty() {
             let (_, bytes) = limit.take(&mut queue);

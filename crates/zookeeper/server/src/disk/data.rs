@@ -140,7 +140,8 @@ impl SnapshotAndFetchWorker {
     /// The last transaction in the local log whose effect is visible in the leader's `tree`. The histories match up to that
     /// position. Returns zero if there is none, or if the log cannot be read.
     fn last_common(&self, tree: &Tree) -> Position {
-        let (mut last_common, mut read) = (Position::ZERO, self.reader.base());
+        let mut last_common = Position::ZERO;
+        let mut read = self.reader.base();
         while let Ok(entries) = self.reader.read(read.zxid(), u64::MAX, READ_BYTES) {
             let before = read;
             for entry in entries.iter().filter(|entry| entry.position > before) {
@@ -194,13 +195,16 @@ mod tests {
 
         let save = SnapshotAndFetchCommand::Save { position: Position::new(1, 1), chunks: tree(1).detached_snapshot(1) };
         let fetch = |_| SnapshotAndFetchCommand::Fetch(Fetch { reader: FetchRecipient::Machine, first: 0, last: 1, budget: 1 });
-        let ((command_tx, commands), (events, mut event_rx)) = (channel(), unbounded_channel());
+        let (command_tx, commands) = channel();
+        let (events, mut event_rx) = unbounded_channel();
         [save]
             .into_iter()
             .chain(other(received))
             .chain((0..20).map(fetch))
             .for_each(move |command| command_tx.send(command).unwrap());
-        let (reader, snapshots, journal) = (store.log.reader(), store.snapshots, JournalWriter::new(store.journal));
+        let reader = store.log.reader();
+        let snapshots = store.snapshots;
+        let journal = JournalWriter::new(store.journal);
         SnapshotAndFetchWorker { reader, snapshots, journal, active_snapshot: None, log: channel().0, events }
             .run(&commands)
             .unwrap();

@@ -42,11 +42,15 @@ impl SnapshotTransfers {
 
     /// The callback with which the quorum port starts receiving a snapshot.
     pub(crate) fn receiver(&self) -> BeginSnapshot {
-        let (snapshots, factory, staged) = (self.snapshots.clone(), self.factory.clone(), self.staged.clone());
+        let snapshots = self.snapshots.clone();
+        let factory = self.factory.clone();
+        let staged = self.staged.clone();
         Box::new(move |from, position| {
             let (bytes, received) = mpsc::channel(1);
             let (progress_tx, progress) = mpsc::channel(1);
-            let (snapshots, factory, staged) = (snapshots.clone(), factory.clone(), staged.clone());
+            let snapshots = snapshots.clone();
+            let factory = factory.clone();
+            let staged = staged.clone();
             spawn_blocking(move || match snapshots.receive(from, position) {
                 Ok(receiver) => receive(receiver, &factory, &staged, received, &progress_tx),
                 Err(error) => drop(progress_tx.blocking_send(Err(invalid_data(error)))),

@@ -52,7 +52,8 @@ impl UploadedSnapshotImporter {
 
     /// Spools `chunks` to a temporary file, then loads and validates it.
     pub(crate) fn read(&self, chunks: mpsc::Receiver<Bytes>) -> JoinHandle<Result<UploadedTree, UploadError>> {
-        let (snapshots, factory) = (self.snapshots.clone(), self.factory.clone());
+        let snapshots = self.snapshots.clone();
+        let factory = self.factory.clone();
         spawn_blocking(move || {
             let mut file = snapshots.upload()?;
             let tree = read(&mut file, chunks, &factory);

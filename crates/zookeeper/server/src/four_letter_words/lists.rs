@@ -46,7 +46,8 @@ fn line(connection: &ConnectionSummary<'_>, brief: bool) -> String {
 
 /// `dump`: sessions, ephemeral nodes, connections (Java: `DumpCommand`).
 pub(super) fn dump(clients: &Clients, ids: Vec<Id>) -> (String, Option<Box<dyn PagedResponse>>) {
-    let (core, tree) = (clients.core(), clients.core().tree());
+    let core = clients.core();
+    let tree = clients.core().tree();
     let now = core.clock().now();
 
     let mut text = "SessionTracker dump:\n".to_owned();

@@ -22,20 +22,26 @@ pub(crate) fn report(clients: &Clients) -> String {
 
 fn server(clients: &Clients) -> String {
     let core = clients.core();
-    let (status, protocol) = (core.status(), core.protocol());
+    let status = core.status();
+    let protocol = core.protocol();
     let leader = match (status.role, status.leader) {
         (Role::Leader, _) | (_, None) => String::new(),
         (_, Some(NodeId(leader))) => format!(" of server {leader}"),
     };
     let serving = if clients.serves_clients() { "serving clients" } else { "not serving clients" };
-    let (id, mode, version) = (core.config().id, mode_name(core.mode()), VERSION.split(',').next().unwrap_or_default());
-    let (accepted, current, round) = (protocol.accepted_epoch, protocol.current_epoch, protocol.round);
+    let id = core.config().id;
+    let mode = mode_name(core.mode());
+    let version = VERSION.split(',').next().unwrap_or_default();
+    let accepted = protocol.accepted_epoch;
+    let current = protocol.current_epoch;
+    let round = protocol.round;
     format!("server {id}, {version}: {mode}{leader}, epoch {current}, accepted {accepted}, round {round}; {serving}\n")
 }
 
 fn log_state(clients: &Clients) -> String {
     let core = clients.core();
-    let (status, protocol) = (core.status(), core.protocol());
+    let status = core.status();
+    let protocol = core.protocol();
     let [last, synced, committed, applied] =
         [protocol.last, protocol.synced, status.committed, status.applied].map(|position| position.zxid());
     let disk = match protocol.writes_since {
@@ -53,7 +59,8 @@ fn learners(clients: &Clients) -> String {
         text += &format!("uncommitted proposals: {}\n", protocol.outstanding(core.status().committed));
     }
     for (id, LearnerStatus { observer, synced, acked, pending_syncs }) in protocol.learners.iter().copied() {
-        let (kind, state) = (if observer { "observer" } else { "follower" }, if synced { "synced" } else { "synchronizing" });
+        let kind = if observer { "observer" } else { "follower" };
+        let state = if synced { "synced" } else { "synchronizing" };
         let acked = acked.zxid();
         text += &format!("  {kind} {id}: {state}, acknowledged 0x{acked:x}, pending syncs: {pending_syncs}\n");
     }
@@ -64,7 +71,8 @@ fn learners(clients: &Clients) -> String {
 }
 
 fn waiting(clients: &Clients) -> String {
-    let (core, connections) = (clients.core(), clients.connections());
+    let core = clients.core();
+    let connections = clients.connections();
     let now = core.clock().now();
     let mut text = format!(
         "clients: {} connections, {} sessions, {} local sessions, {} watches; outstanding requests: {}, pending in the \

@@ -46,7 +46,8 @@ pub(crate) fn proposal_sizes(clients: &Clients) -> PacketSizes {
 
 /// Samples the gauges (Java: `ZooKeeperServer.registerMetrics`, `LeaderZooKeeperServer.registerMetrics`).
 pub(crate) fn gauges(clients: &Clients) -> Gauges {
-    let (core, connections) = (clients.core(), clients.connections());
+    let core = clients.core();
+    let connections = clients.connections();
     let tree = core.tree();
     let totals = connections.totals();
     let integer = |value: u64| GaugeNumber::Integer(i64::try_from(value).unwrap_or(i64::MAX));
@@ -142,7 +143,8 @@ pub(crate) fn with_metrics<T>(clients: &Clients, login: &Login, render: impl FnO
     clients.core().metrics().retain_quota_namespaces(&quotas);
     clients.update_connections(|connections| connections.prune_namespaces(&clients.core().tree()));
     let names_namespaces = login.as_ref().is_ok_and(|ids| clients.core().tree().may_list("/", ids));
-    let (connections, member_counters) = (clients.connections(), clients.core().metrics());
+    let connections = clients.connections();
+    let member_counters = clients.core().metrics();
     render(&MetricsInput {
         gauges,
         quotas,

@@ -20,8 +20,10 @@ pub(super) fn srvr(clients: &Clients, with_clients: bool) -> String {
         text += "\n";
     }
 
-    let (core, connections) = (clients.core(), clients.connections());
-    let (totals, mode) = (connections.totals(), core.mode());
+    let core = clients.core();
+    let connections = clients.connections();
+    let totals = connections.totals();
+    let mode = core.mode();
     let latency = &totals.latency;
     let tree = core.tree();
     write!(

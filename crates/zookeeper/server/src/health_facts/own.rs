@@ -34,7 +34,9 @@ pub(crate) async fn facts(clients: &Clients) -> MemberFacts {
 
     update_windows(core);
     let unresolved_peers = unresolved_peers(disconnected_hosts(core), |peer| peer.0.to_string()).await;
-    let (status, storage, recorders) = (core.status(), core.shared.integrity().status(), &core.shared.recorders);
+    let status = core.status();
+    let storage = core.shared.integrity().status();
+    let recorders = &core.shared.recorders;
     let (hard_quotas_reached, soft_quotas_exceeded) = count_quotas(core);
     let withdrawal = *clients.withdrawal.borrow();
     let protocol = core.protocol();
@@ -136,7 +138,9 @@ pub(super) fn update_windows(core: &ReplicaThreadState) {
 
 /// The quorum links that exist, and on a leader also those that should.
 fn links(core: &ReplicaThreadState) -> Vec<LinkFacts> {
-    let (config, protocol, received) = (core.config(), core.protocol(), core.health.received_bytes.borrow());
+    let config = core.config();
+    let protocol = core.protocol();
+    let received = core.health.received_bytes.borrow();
     let is_leader = core.serving() && core.status().role == Role::Leader;
     let tls = &core.shared.recorders.tls;
     let is_expected = |id: &&NodeId| {
@@ -168,9 +172,11 @@ fn disconnected_hosts(core: &ReplicaThreadState) -> Vec<(NodeId, String)> {
 
 /// The number of quotas that reject writes, and of others that are exceeded.
 fn count_quotas(core: &ReplicaThreadState) -> (u64, u64) {
-    let (rejections, mut counts) = (core.health.quota_rejections.borrow(), (0, 0));
+    let rejections = core.health.quota_rejections.borrow();
+    let mut counts = (0, 0);
     for (path, limits, usage) in core.tree().quota_values() {
-        let (mut is_full, mut is_exceeded) = (false, false);
+        let mut is_full = false;
+        let mut is_exceeded = false;
         for (resource, used) in [(QuotaResource::Count, usage.count()), (QuotaResource::Bytes, usage.bytes())] {
             let limit = limits.limit(resource);
             let has_rejected = || rejections.get(&(path.to_owned(), resource)).is_some_and(|(earlier, _)| *earlier == limit);

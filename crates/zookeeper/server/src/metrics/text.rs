@@ -142,7 +142,8 @@ mod tests {
 
     #[test]
     fn mntr_output_matches_java_format() {
-        let (mut client_counters, mut member_counters) = (MntrCounters::default(), MemberCounters::default());
+        let mut client_counters = MntrCounters::default();
+        let mut member_counters = MemberCounters::default();
         client_counters.readlatency.add(3);
         member_counters.fsynctime.add(2);
         member_counters.fsynctime.add(3);

@@ -95,7 +95,8 @@ mod tests {
 
     #[test]
     fn election_time_covers_the_looking_state() {
-        let (mut tracker, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
+        let mut tracker = MetricsTransitionTracker::default();
+        let mut metrics = MemberCounters::default();
         let at = |millis| Instant::ZERO + Duration::from_millis(millis);
         tracker.on_role(&mut metrics, at(0), Role::Candidate);
         tracker.on_serving(&mut metrics, at(0), Role::Candidate, false);
@@ -110,7 +111,8 @@ mod tests {
 
     #[test]
     fn applied_entries_are_counted_once() {
-        let (mut tracker, mut metrics) = (MetricsTransitionTracker::default(), MemberCounters::default());
+        let mut tracker = MetricsTransitionTracker::default();
+        let mut metrics = MemberCounters::default();
         tracker.on_applied(&mut metrics, Role::Leader, Position::new(1, 3));
         assert_eq!(metrics.commit_count, 0, "replayed entries are not counted");
         tracker.on_serving(&mut metrics, Instant::ZERO, Role::Leader, true);

@@ -397,7 +397,9 @@ impl ElectionTransport {
         if let Some(previous) = peer.connection.take() {
             previous.task.abort();
             if peer.configured {
-                let (peer, link, connection) = (node(sid), LinkKind::Election, previous.id);
+                let peer = node(sid);
+                let link = LinkKind::Election;
+                let connection = previous.id;
                 self.inbox.put(PeerEvent::Disconnected { peer, link, connection, loss: LinkLoss::Lost });
             }
         }

@@ -207,7 +207,8 @@ impl PeerIdentities {
         membership: &[u8],
         is_rejection: bool,
     ) -> Result<(), Stranger> {
-        let (me, peer) = (self.own.sender.member, NodeId(sid as u64));
+        let me = self.own.sender.member;
+        let peer = NodeId(sid as u64);
         if let Some(claim) = claim {
             let theirs = Memberships::decode(membership).into_iter().next();
             let verified = self.verify(peer, claim, |own| match &theirs {
@@ -254,7 +255,8 @@ impl PeerIdentities {
     /// `counts_branch` is given this server's membership, and decides whether conflicting branches reject the peer.
     fn verify(&mut self, peer: NodeId, claim: &Claim, counts_branch: impl Fn(&Configuration) -> bool) -> Result<(), Stranger> {
         let hosts: Vec<&str> = self.hosts.get(&peer).into_iter().flatten().map(String::as_str).collect();
-        let (own, theirs) = (&self.own.sender.history, &claim.sender.history);
+        let own = &self.own.sender.history;
+        let theirs = &claim.sender.history;
         let verified = self.own.sender.verify(claim, peer, &hosts);
 
         // A server without founders may have got its data from a leader that it has not served under. Pods have their lineage.

@@ -166,7 +166,9 @@ impl QuorumTransport {
         let Some(link) = self.links.borrow().get(&probe.peer).map(|handle| handle.link.clone()) else { return };
         let Some(address) = link.address() else { return };
         // The probe must not keep the socket of a closed link open.
-        let (inbox, at_start, link) = (self.inbox.clone(), link.received_bytes(), Rc::downgrade(&link));
+        let inbox = self.inbox.clone();
+        let at_start = link.received_bytes();
+        let link = Rc::downgrade(&link);
         let received_bytes = move || link.upgrade().map_or(at_start, |link| link.received_bytes());
         let report = move |outcome| inbox.put(PeerEvent::HostProbed(probe, outcome));
         spawn_local(probe_host(address, probe.timeout, received_bytes, report));

@@ -66,7 +66,8 @@ impl PeerInitiator {
 
     pub(super) async fn authenticate(&self, socket: &ClientOrPeerSocket, host: &str) -> Result<()> {
         let auth_error = |reason: String| denied(format!("failed to authenticate to the peer: {reason}"));
-        let (initiator, service) = (self.initiator.clone(), self.service_principal(host));
+        let initiator = self.initiator.clone();
+        let service = self.service_principal(host);
         let rejected = format!("the ticket for {service} was rejected; see the peer's log");
 
         let mut ticket_request = pin!(self.pool.run(move || initiator.start_handshake(&service)));

@@ -40,8 +40,8 @@ impl StoredRecords {
 
         let text = LazyFile::read(&disk, RECORDS_FILE).unwrap_or_default();
         let (records, epochs) = text.split_once(' ').unwrap_or((&text, ""));
-        let (records, epochs) =
-            (PeerRecords::parse(records).unwrap_or_default(), EpochHistory::parse(epochs).unwrap_or_default());
+        let records = PeerRecords::parse(records).unwrap_or_default();
+        let epochs = EpochHistory::parse(epochs).unwrap_or_default();
         let (file, thread) = LazyFile::start(disk.clone(), RECORDS_FILE, ())?;
         Ok((StoredRecords { disk, file, dir_id, records, epochs, accepts_loss, may_lack_commits: false }, thread))
     }

@@ -95,7 +95,8 @@ impl OwnPorts {
         let is_reconfigured = Position::from_zxid(membership.version).index > 0;
         let mut moves = Vec::new();
         for (port, number) in ClientPort::ALL.into_iter().zip(&mut self.client_ports) {
-            let (before, after) = (port.listed(previous), port.listed(&local));
+            let before = port.listed(previous);
+            let after = port.listed(&local);
             // A port that only zoo.cfg sets is not part of the membership.
             let is_listed = before.is_some() || after.is_some();
             let new_number = after.map(|address| address.port);

@@ -52,7 +52,8 @@ struct Site {
 
 pub(super) fn start(backup: &Backup, core: &Rc<ReplicaThreadState>, log: LogReader) -> io::Result<BackupGuard> {
     let (replica, mut requests) = mpsc::unbounded_channel::<ReplicaRequest>();
-    let (task_core, facts) = (core.clone(), backup.clone());
+    let task_core = core.clone();
+    let facts = backup.clone();
     spawn_local(core.panic_watch.task(async move {
         while let Some(request) = requests.recv().await {
             // In read-only mode, the tree may have uncommitted transactions.

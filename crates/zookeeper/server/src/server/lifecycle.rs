@@ -90,7 +90,8 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
     // Use one `Disk` per directory, because a `Disk` may keep state beyond the files.
     let log = log_dir.map_or_else(|| data.clone(), |dir| space.protect_log(disk(dir)));
 
-    let (data_disk, id) = (data.clone(), config.id);
+    let data_disk = data.clone();
+    let id = config.id;
     let audit = config.audit.as_ref().map(AuditLog::open).transpose()?.map(Rc::new);
     let local = LocalSet::new();
     let result = local.run_until(start_and_serve(data, log, space, config, control, audit.as_ref())).await;
@@ -102,7 +103,8 @@ pub(super) async fn run(config: Config, control: Control) -> Exit {
             audit.record_start(AuditResult::Failure);
         }
         // Record the error in the journal, alongside the other causes of outages.
-        let (source, event) = (Source::Server(id.to_string()), Event::StartFailed { error: error.to_string() });
+        let source = Source::Server(id.to_string());
+        let event = Event::StartFailed { error: error.to_string() };
         let text = journal::encode(&source, &event, &format!("{source} failed to start: {error}"));
         if let Err(journal_error) = journal_add(&data_disk, &format_timestamp(wall().0), &text) {
             warn!(%journal_error, "failed to write to the journal");
@@ -136,7 +138,8 @@ async fn start_and_serve(
     let config = Rc::new(config);
     let factory = TreeFactory::new(&config, tree_settings(&config));
     let mirror = Mirror::new(data, scrub::METADATA);
-    let (data, data_disk) = (mirror.disk(), mirror.disk());
+    let data = mirror.disk();
+    let data_disk = mirror.disk();
     let repairs = repair::history(&data);
 
     let retained = Retained::inspect(&config);
@@ -357,7 +360,8 @@ fn assemble(
     );
 
     let (disk_events, disk) = mpsc::unbounded_channel();
-    let (reader, backup) = (log.reader(), config.backup.clone().map(Backup::new));
+    let reader = log.reader();
+    let backup = config.backup.clone().map(Backup::new);
     let backup_guard =
         backup.as_ref().map(|backup| backup::start(backup, &core, reader.clone())).transpose().map_err(StartError::Thread)?;
 
@@ -402,7 +406,8 @@ fn assemble(
     spawn_local(core.panic_watch.task(serve_activity_reports(clients.clone(), reports)));
 
     spawn_local(core.panic_watch.task(health_facts::run(clients.clone())));
-    let ((to_protocol, from_replica), (to_replica, from_protocol)) = (replica_queue::channel(), mpsc::unbounded_channel());
+    let (to_protocol, from_replica) = replica_queue::channel();
+    let (to_replica, from_protocol) = mpsc::unbounded_channel();
     let journal = DecisionLog::start(config, status.clone(), data.commands.clone());
 
     let parts = ProtocolLoopParts {

@@ -62,7 +62,9 @@ impl ManagedServer for ManagedZooKeeper {
         // The sync confirms leadership only if this server leads the same epoch before and after it.
         let is_confirmed = confirm && before.is_some() && self.sync().await && epoch() == before;
 
-        let (me, ensemble, protocol) = (core.config().me(), core.servers(), core.protocol());
+        let me = core.config().me();
+        let ensemble = core.servers();
+        let protocol = core.protocol();
         let describe = |(&id, server): (&NodeId, &Server)| Member {
             id: id.0,
             host: server.addresses.first().map(|address| address.host.clone()).unwrap_or_default(),
@@ -89,7 +91,8 @@ impl ManagedServer for ManagedZooKeeper {
     }
 
     async fn change(&mut self, change: Change, version: u64) -> Result<(), ChangeError> {
-        let (core, me) = (&self.core, self.core.config().me());
+        let core = &self.core;
+        let me = self.core.config().me();
         // A follower would forward the request, and a later leader could apply it to a pod that has lost its volume since.
         if core.mode() != Mode::Leader {
             return Err(ChangeError::NotLeader);

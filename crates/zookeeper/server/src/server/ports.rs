@@ -106,7 +106,8 @@ mod tests {
     fn client_port_accepts_connections_while_there_is_data_to_load() {
         let dir = tempfile::tempdir().unwrap();
         let mut config = Config::new(dir.path());
-        (config.client_address, config.admin_address) = (Some((Ipv4Addr::LOCALHOST, 0).into()), None);
+        config.client_address = Some((Ipv4Addr::LOCALHOST, 0).into());
+        config.admin_address = None;
         let accepts = || {
             let port = ReservedClientHttpPorts::bind(&config).unwrap().clients.remove(0);
             std::net::TcpStream::connect(port.address()).is_ok()

@@ -18,7 +18,8 @@ pub(super) async fn discard(core: Rc<ReplicaThreadState>, data: Disk) {
             continue;
         }
 
-        let (data, marker) = (data.clone(), core.config().data_dir.join(ACCEPT_LOSS));
+        let data = data.clone();
+        let marker = core.config().data_dir.join(ACCEPT_LOSS);
         let remove = move || marker.exists() && data.remove(ACCEPT_LOSS).is_ok() && data.sync_dir("").is_ok();
         if spawn_blocking(remove).await.unwrap_or(false) {
             warn!("removed {ACCEPT_LOSS} without effect, because this server is serving and has no loss to accept");

@@ -43,7 +43,8 @@ mod tests {
     #[test]
     fn peer_is_up_while_any_connection_is() {
         let links = LinkStates::default();
-        let (first, second) = (NodeId(1), NodeId(2));
+        let first = NodeId(1);
+        let second = NodeId(2);
         assert_eq!(links.state_of(first), LinkState::New);
         links.mark_up(first, LinkKind::Election);
         links.mark_up(first, LinkKind::Quorum);

@@ -37,7 +37,9 @@ impl RepairMarker {
 
     fn parse(text: &str) -> Option<RepairMarker> {
         let mut fields = text.split(' ').skip(1).map_while(|field| u64::from_str_radix(field, 16).ok());
-        let (current, bound, is_replacing) = (fields.next()?, Position::from_zxid(fields.next()?), fields.next()? == 1);
+        let current = fields.next()?;
+        let bound = Position::from_zxid(fields.next()?);
+        let is_replacing = fields.next()? == 1;
         Some(RepairMarker { current, bound, is_replacing }).filter(|marker| marker.to_string() == text)
     }
 }
@@ -65,7 +67,8 @@ impl StoredEpochs {
             Err(OpenError::Disk(error)) if !is_damage(&error) => Err(error),
             read => Ok(read.unwrap_or(if_invalid)),
         };
-        let (accepted, marker) = (read_or(ACCEPTED, None)?, RepairMarker::read(disk)?);
+        let accepted = read_or(ACCEPTED, None)?;
+        let marker = RepairMarker::read(disk)?;
         let current = read_or(CURRENT, marker.map(|marker| marker.current))?;
         Ok(StoredEpochs { accepted, current, pending: read_or(PENDING, accepted)?, marker })
     }

@@ -96,9 +96,14 @@ impl Log {
 
     /// Returns the index of the new file.
     fn replace_with_suffix(&mut self, damaged: &LogFile, Suffix { start, records }: &Suffix) -> Result<Index, DiskError> {
-        let (first, end, base) = (records[0].0, records[records.len() - 1].1, self.base);
+        let first = records[0].0;
+        let end = records[records.len() - 1].1;
+        let base = self.base;
         self.with_summary(|summary| summary.link(first, base))?;
-        let (disk, number, temp, old_path) = (&self.disk, first.zxid(), temp_path("suffix"), log_path(damaged.number));
+        let disk = &self.disk;
+        let number = first.zxid();
+        let temp = temp_path("suffix");
+        let old_path = log_path(damaged.number);
         let moved = |offset: u64| offset - start + FILE_HEADER_BYTES;
         set_aside_copy(disk, &old_path)?;
         let file = Arc::new(recreate_file(disk, &temp)?);
@@ -112,7 +117,8 @@ impl Log {
             disk.rename(from, to).map_err(disk_error(disk, DiskOperation::Rename, from))?;
             sync_version_dir(disk)?;
         }
-        let (mut index, mut offset) = (Index::new(base), FILE_HEADER_BYTES);
+        let mut index = Index::new(base);
+        let mut offset = FILE_HEADER_BYTES;
         index.add_file(number, Arc::clone(&file));
         for &(position, end) in records {
             index.append(position, number, offset, moved(end));
@@ -139,11 +145,14 @@ fn read_suffix(file: &LogFile, snapshot: Position) -> io::Result<Option<Suffix>>
     let Some(start) = suffix_start(&file.file, file.number, snapshot)? else { return Ok(None) };
     let length = file.file.len()?;
     let mut window = ReadBuffer::new(&file.file, length);
-    let (mut records, mut last, mut offset) = (Vec::new(), snapshot, start);
+    let mut records = Vec::new();
+    let mut last = snapshot;
+    let mut offset = start;
     while last < file.last {
         let record = record::read_at(&mut window, offset, length, Position::ZERO)?;
         let Some(record) = record.filter(|record| last.precedes_zxid(record.position)) else { return Ok(None) };
-        (last, offset) = (record.position, offset + record.size());
+        last = record.position;
+        offset += record.size();
         records.push((last, offset));
     }
     Ok(Some(Suffix { start, records }))

@@ -28,7 +28,8 @@ pub fn purge_unlocked(
 ) -> Result<(), SnapshotError> {
     let snapshots = Snapshots::new(data);
     // List the files first: the server may meanwhile install a leader's history, whose zxids can be lower.
-    let (zxids, snapshot_files) = (file_zxids(log)?, snapshots.files()?);
+    let zxids = file_zxids(log)?;
+    let snapshot_files = snapshots.files()?;
     let Some(&(first, _)) = snapshot_files.first() else { return Ok(()) };
     let retained = snapshots.oldest_retained(retain_count, &[])?.unwrap_or(first);
     // The trailer check can miss corruption, so also retain the snapshot that a restart would load.

@@ -59,7 +59,8 @@ impl LogReader {
     ///
     /// Fails on an I/O error or a corrupt record ([`io::ErrorKind::InvalidData`]).
     pub fn read(&self, first: u64, last: u64, budget: usize) -> Result<Vec<Entry>, DiskError> {
-        let (first, last) = (Position::from_zxid(first), Position::from_zxid(last));
+        let first = Position::from_zxid(first);
+        let last = Position::from_zxid(last);
         let plan = self.index.lock().expect("index lock poisoned").plan(first);
         let mut collector = EntryCollector {
             first,

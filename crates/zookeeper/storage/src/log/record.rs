@@ -158,7 +158,8 @@ pub(super) fn declared_end(file: &File, offset: u64) -> io::Result<Option<u64>> 
 /// Whether the record at `offset` is valid except for one bit of its length.
 pub(super) fn has_flipped_length(file: &File, offset: u64) -> io::Result<bool> {
     let Some((checksum, length)) = checksum_and_length(file, offset)? else { return Ok(false) };
-    let (mut window, start) = (ReadBuffer::with_capacity(file, 0), offset + RECORD_HEADER_BYTES as u64);
+    let mut window = ReadBuffer::with_capacity(file, 0);
+    let start = offset + RECORD_HEADER_BYTES as u64;
     for intact in (0..u32::BITS).map(|bit| length ^ 1 << bit) {
         if window.byte(start + u64::from(intact))? == Some(TERMINATOR)
             && u64::from(adler32(&window.at(start, intact as usize)?)) == checksum

@@ -80,7 +80,8 @@ pub(super) struct RecoveredLog {
 
 impl RecoveredLog {
     pub(super) fn empty() -> RecoveredLog {
-        let (zero, index) = (Position::ZERO, Arc::new(Mutex::new(Index::new(Position::ZERO))));
+        let zero = Position::ZERO;
+        let index = Arc::new(Mutex::new(Index::new(Position::ZERO)));
         RecoveredLog {
             files: Vec::new(),
             index,
@@ -139,7 +140,8 @@ pub(super) fn recover(
     }
 
     let mut scanner = LogScanner::new(disk, snapshots, &evidence.links, newest, options);
-    let (mut ends, mut warnings) = (Vec::new(), Vec::new());
+    let mut ends = Vec::new();
+    let mut warnings = Vec::new();
     ends.resize_with(first, || None);
     for (number, file) in segments.iter().enumerate().skip(first) {
         let later = &segments[number + 1..];
@@ -237,7 +239,8 @@ fn first_file_to_read(disk: &Disk, segments: &[SegmentFile], newest: Position, b
 
 /// Size of a file, excluding holes.
 pub(super) fn allocated_bytes(file: &File) -> io::Result<u64> {
-    let (mut sum, mut at) = (0, 0);
+    let mut sum = 0;
+    let mut at = 0;
     loop {
         let range = file.next_data_range(at)?;
         if range.is_empty() {
@@ -288,7 +291,8 @@ fn list(disk: &Disk) -> Result<Vec<SegmentFile>, DiskError> {
         let length = file.len().map_err(disk_error(disk, DiskOperation::Read, &path))?;
         let mut header = [0; FILE_HEADER_BYTES as usize];
         let count = file.read_at(0, &mut header).map_err(disk_error(disk, DiskOperation::Read, &path))?;
-        let (written_by, version) = (record::written_by(&header[..count]), record::unsupported_version(&header[..count]));
+        let written_by = record::written_by(&header[..count]);
+        let version = record::unsupported_version(&header[..count]);
         Ok(SegmentFile { number, file: Arc::new(file), start: FILE_HEADER_BYTES, length, written_by, version })
     };
     file_zxids(disk)?.into_iter().map(open).collect()
@@ -509,7 +513,9 @@ impl<'a> LogScanner<'a> {
         self.reconfigs.clear();
         self.bytes = 0;
         self.may_have_gap = false;
-        (self.base, self.before, self.last) = (base, base, None);
+        self.base = base;
+        self.before = base;
+        self.last = None;
     }
 
     /// Ends the scan. A log that ends before the snapshot is obsolete, because the snapshot came from a leader.
@@ -542,7 +548,8 @@ fn repair(
     while count > 0 && is_empty(count - 1) && !follows_skipped(count - 1) {
         count -= 1;
         let SegmentFile { number, file, .. } = &segments[count];
-        let (path, data_end) = (log_path(*number), ends[count].as_ref().map_or(0, |end| end.scan.data_end));
+        let path = log_path(*number);
+        let data_end = ends[count].as_ref().map_or(0, |end| end.scan.data_end);
         // Java cannot start with a file that ends within its first transaction.
         let set_aside_dir =
             if data_end > FILE_HEADER_BYTES { Some(set_unreadable_aside(disk, *number, file, data_end)?) } else { None };
@@ -565,7 +572,8 @@ fn repair(
         // The tail may be only a stale sync mark, which needs no warning.
         let has_partial_record = !is_zeroed(file, *offset, offset + 12).map_err(disk_error(disk, DiskOperation::Read, &path))?;
         if has_partial_record && scan.data_end > offset + MARK_BYTES as u64 {
-            let (file, bytes) = (disk.describe(&path), scan.data_end - offset);
+            let file = disk.describe(&path);
+            let bytes = scan.data_end - offset;
             warnings.push(Warning::LogTruncated { file, offset: *offset, bytes });
         }
         // After a process crash or failed sync, records may exist only in the page cache, marked clean. A sync persists them only

@@ -84,7 +84,8 @@ impl Log {
             for name in list_dir(disk, VERSION_DIR)?.unwrap_or_default() {
                 // Temporary files are not part of the history.
                 if !name.starts_with("quorate") && !storage::repair::is_set_aside(&name) {
-                    let (from, to) = (directory::path(&name), format!("{dir}/{}", directory::path(&name)));
+                    let from = directory::path(&name);
+                    let to = format!("{dir}/{}", directory::path(&name));
                     match disk.link(&from, &to) {
                         // zkCleanup.sh has just purged the file.
                         Err(error) if error.kind() == io::ErrorKind::NotFound => {}

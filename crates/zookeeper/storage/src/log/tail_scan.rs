@@ -36,8 +36,10 @@ pub(super) fn scan_tail(
     proof_offset: u64,
 ) -> io::Result<TailScan> {
     let mut scan = TailScan { data_end: from, ..TailScan::default() };
-    let (mut strides, mut records) = (ReadBuffer::with_capacity(file, WINDOW), ReadBuffer::with_capacity(file, STRIDE));
-    let (mut at, mut data_range) = (from, from..from);
+    let mut strides = ReadBuffer::with_capacity(file, WINDOW);
+    let mut records = ReadBuffer::with_capacity(file, STRIDE);
+    let mut at = from;
+    let mut data_range = from..from;
     while at < length {
         if at >= data_range.end {
             data_range = file.next_data_range(at)?;

@@ -38,7 +38,9 @@ impl CorruptSnapshot {
     pub fn body(&self) -> Result<Bytes, DiskError> {
         let CatalogEntry { disk, path, compression, .. } = &self.entry;
         let file = disk.open(path).map_err(disk_error(disk, DiskOperation::Open, path))?;
-        let (mut source, mut chunk, mut bytes) = (DecompressingReader::new(file, *compression), [0; 4096], Vec::new());
+        let mut source = DecompressingReader::new(file, *compression);
+        let mut chunk = [0; 4096];
+        let mut bytes = Vec::new();
         while let Ok(count @ 1..) = source.fill(&mut chunk) {
             bytes.extend_from_slice(&chunk[..count]);
         }

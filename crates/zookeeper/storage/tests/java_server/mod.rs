@@ -31,7 +31,8 @@ pub(crate) struct Java {
 
 impl Java {
     pub(crate) fn find(bundle: &str) -> Option<Java> {
-        let (java, dir) = (peer("java/bin/java")?, peer(bundle)?);
+        let java = peer("java/bin/java")?;
+        let dir = peer(bundle)?;
         let jars = fs::read_to_string(dir.join("classpath")).expect("read classpath");
         let classpath: Vec<String> = jars.lines().map(|jar| dir.join(jar).display().to_string()).collect();
         Some(Java { java, classpath: classpath.join(":"), archive: dir.join("classes.jsa") })

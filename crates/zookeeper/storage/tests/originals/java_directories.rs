@@ -216,7 +216,8 @@ fn duplicate_without_digest_is_accepted() {
 
 #[test]
 fn surrogate_pair_in_acl_id_is_decoded() {
-    let (name, surrogates) = ("\u{20bb7}:aGFzaA==", b"\xed\xa1\x82\xed\xbe\xb7:aGFzaA==");
+    let name = "\u{20bb7}:aGFzaA==";
+    let surrogates = b"\xed\xa1\x82\xed\xbe\xb7:aGFzaA==";
     let mut payload = create_for(1, "/one", "digest", name);
     let at = payload.windows(name.len()).position(|bytes| bytes == name.as_bytes()).unwrap();
     payload.splice(at - 4..at + name.len(), (surrogates.len() as u32).to_be_bytes().into_iter().chain(*surrogates));

@@ -74,7 +74,8 @@ impl ConnectResponse {
     pub fn decode(frame: &Bytes) -> Result<ConnectResponse, Malformed> {
         let mut reader = Reader::new(frame, frame.len());
         let _protocol_version = reader.int()?;
-        let (timeout, session) = (reader.int()?, reader.long()?);
+        let timeout = reader.int()?;
+        let session = reader.long()?;
         let password = reader.buffer()?.unwrap_or_default();
         let Ok(password) = <[u8; 16]>::try_from(&password[..]) else { return reader.fail("a 16-byte password") };
         Ok(ConnectResponse { timeout, session, password, read_only: reader.bool().ok() })

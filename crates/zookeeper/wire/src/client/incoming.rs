@@ -44,7 +44,9 @@ pub enum ReplyBody {
 /// Decodes a frame. Replies do not carry their opcode, so `opcode_of` must look it up by xid.
 pub fn decode(frame: &Bytes, opcode_of: impl FnOnce(i32) -> Option<i32>) -> Result<FrameFromServer, Malformed> {
     let mut reader = Reader::new(frame, frame.len());
-    let (xid, zxid, err) = (reader.int()?, reader.long()?, reader.int()?);
+    let xid = reader.int()?;
+    let zxid = reader.long()?;
+    let err = reader.int()?;
     if xid == xid::EVENT {
         return event(zxid, &mut reader);
     }

@@ -87,7 +87,8 @@ impl RequestWithHeader {
     /// [`RequestBody::Rejected`] or [`WriteOp::Rejected`] instead. `limit` is [`crate::jute::length_limit`].
     pub fn decode(frame: &Bytes, limit: usize) -> Result<RequestWithHeader, Malformed> {
         let mut reader = Reader::new(frame, limit);
-        let (xid, op) = (reader.int()?, reader.int()?);
+        let xid = reader.int()?;
+        let op = reader.int()?;
         let request = match op {
             opcode::PING => RequestBody::Ping,
             opcode::AUTH => auth(&mut reader)?,

@@ -108,7 +108,8 @@ fn parse_address(text: &str) -> Result<(QuorumAndElectionAddress, Option<bool>),
     let (Some(quorum), Some(election), role, None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
         return Err(invalid());
     };
-    let (quorum_port, election_port) = (port(quorum)?, port(election)?);
+    let quorum_port = port(quorum)?;
+    let election_port = port(election)?;
     if quorum_port == election_port {
         return Err(ServerError::EqualPorts(text.to_owned()));
     }

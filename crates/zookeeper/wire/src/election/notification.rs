@@ -70,7 +70,9 @@ pub fn notification(frame: &Bytes) -> Result<ReceivedNotification, Malformed> {
         3 => State::Observing,
         other => return Err(Malformed::number(0, "a server state (0 to 3)", other.into())),
     };
-    let (leader, zxid, round) = (reader.long()?, reader.long()?, reader.long()?);
+    let leader = reader.long()?;
+    let zxid = reader.long()?;
+    let round = reader.long()?;
     // Before ZooKeeper 3.3.3 there was no epoch field, so derive it from the zxid.
     let epoch = if frame.len() == 28 { zxid >> 32 } else { reader.long()? };
     // The version field was added in 3.4.6. Earlier frames had 40 bytes, of which the last four were padding.

@@ -110,7 +110,9 @@ pub(crate) fn write_reconfig(reconfig: &Reconfig, writer: &mut Writer) {
 }
 
 pub(crate) fn read_reconfig(reader: &mut Reader<'_>) -> DecodeResult<Reconfig> {
-    let (joining, leaving, members) = (reader.string()?, reader.string()?, reader.string()?);
+    let joining = reader.string()?;
+    let leaving = reader.string()?;
+    let members = reader.string()?;
     Ok(Reconfig { joining, leaving, members, from_version: reader.long()? })
 }
 
@@ -182,12 +184,15 @@ fn read_path_and_version(
     reader: &mut Reader<'_>,
     op: impl FnOnce(String, i32) -> WriteOp,
 ) -> DecodeResult<WriteOp> {
-    let (path, version) = (reader.string()?, reader.int()?);
+    let path = reader.string()?;
+    let version = reader.int()?;
     Ok(path.map_or(WriteOp::Rejected { op: op_code, error: ErrorCode::MarshallingError }, |path| op(path, version)))
 }
 
 fn set_data(context: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
-    let (path, data, version) = (reader.string()?, reader.buffer()?, reader.int()?);
+    let path = reader.string()?;
+    let data = reader.buffer()?;
+    let version = reader.int()?;
     if path.is_none() && context == OpContext::InMulti {
         return Ok(WriteOp::Rejected { op: opcode::SET_DATA, error: ErrorCode::MarshallingError });
     }
@@ -195,7 +200,9 @@ fn set_data(context: OpContext, reader: &mut Reader<'_>) -> DecodeResult<WriteOp
 }
 
 fn set_acl(reader: &mut Reader<'_>) -> DecodeResult<WriteOp> {
-    let (path, acl, version) = (reader.string_or_empty()?, RequestedAclList::read(reader)?, reader.int()?);
+    let path = reader.string_or_empty()?;
+    let acl = RequestedAclList::read(reader)?;
+    let version = reader.int()?;
     if acl.is_malformed(opcode::SET_ACL, OpContext::Standalone) {
         return Ok(WriteOp::Rejected { op: opcode::SET_ACL, error: ErrorCode::MarshallingError });
     }
@@ -214,7 +221,9 @@ impl RequestedAclList {
     fn read(reader: &mut Reader<'_>) -> DecodeResult<RequestedAclList> {
         let mut lacks_id = false;
         let entries = reader.vector(|reader| {
-            let (permissions, scheme, id) = (Permissions(reader.int()?), reader.string_or_empty()?, reader.string()?);
+            let permissions = Permissions(reader.int()?);
+            let scheme = reader.string_or_empty()?;
+            let id = reader.string()?;
             lacks_id |= id.is_none() && matches!(scheme.as_str(), "world" | "digest" | "ip");
             Ok(Acl { permissions, id: Id { scheme, id: id.unwrap_or_default() } })
         })?;

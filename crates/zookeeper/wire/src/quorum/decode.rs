@@ -129,7 +129,9 @@ fn int(bytes: &[u8]) -> i32 {
 
 fn parse_packet(bytes: &Bytes) -> Result<ReceivedPacket, Malformed> {
     let mut reader = Reader::new(bytes, bytes.len());
-    let (kind, zxid, data) = (reader.int()?, reader.long()?, reader.buffer()?.unwrap_or_default());
+    let kind = reader.int()?;
+    let zxid = reader.long()?;
+    let data = reader.buffer()?.unwrap_or_default();
     let packet = match kind {
         packet_type::FOLLOWER_INFO | packet_type::OBSERVER_INFO => return learner_info(kind, zxid, &data),
         packet_type::NEW_LEADER => {

@@ -79,7 +79,8 @@ impl SnapshotEndFinder {
 
     /// Scans the next chunk. On error, the caller must close the connection.
     pub fn scan(&mut self, chunk: &[u8]) -> Result<ScanResult, Malformed> {
-        let (mut used, mut body) = (0, 0);
+        let mut used = 0;
+        let mut body = 0;
         while self.state != State::Done {
             let remaining = &chunk[used..];
             let skipped = self.skip.min(remaining.len() as u64) as usize;
@@ -211,7 +212,9 @@ mod tests {
         let (stream, body) = stream();
         for size in 1..=stream.len() {
             let mut scanner = SnapshotEndFinder::new(1 << 20);
-            let (mut body_bytes, mut used, mut done) = (0, 0, false);
+            let mut body_bytes = 0;
+            let mut used = 0;
+            let mut done = false;
             for chunk in stream.chunks(size) {
                 let scanned = scanner.scan(chunk).unwrap();
                 body_bytes += scanned.body;

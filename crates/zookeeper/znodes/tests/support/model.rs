@@ -107,7 +107,9 @@ impl Model {
                 check_acl(node, WRITE)?;
                 check_version(node.stat.version, *version)?;
                 node.data = data.as_deref().unwrap_or(&[]).to_vec();
-                (node.stat.version, node.stat.mzxid, node.stat.mtime) = (node.stat.version + 1, zxid, time);
+                node.stat.version += 1;
+                node.stat.mzxid = zxid;
+                node.stat.mtime = time;
                 Ok(OpResponse::Stat(self.stat(path).unwrap()))
             }
             WriteOp::SetAcl { path, acl, version } => {

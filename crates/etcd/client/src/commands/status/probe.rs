@@ -74,7 +74,8 @@ impl Probe {
             let peers = members.iter().filter(|peer| peer.id != id);
             MemberFacts { links: peers.filter_map(|peer| self.link(&id, &peer.id)).collect(), ..self.basic_facts(&status) }
         });
-        let (version, facts) = (Some(version), Some(facts));
+        let version = Some(version);
+        let facts = Some(facts);
         Some(Member { id, is_voter: !status.is_learner, contact: Contact::Responded, version, facts, ..Member::default() })
     }
 

@@ -49,7 +49,8 @@ fn agrees_with_another_implementation_on_every_method() {
         let keys = keys(method, None, Some(private)).unwrap();
         assert_eq!(keys.user_of(token), Some(("alice".into(), 7)), "{method}");
         let (message, signature) = token.rsplit_once('.').unwrap();
-        let (message, signature) = (message.as_bytes(), URL_SAFE_NO_PAD.decode(signature).unwrap());
+        let message = message.as_bytes();
+        let signature = URL_SAFE_NO_PAD.decode(signature).unwrap();
         // Half of the integers of P-521 have a leading zero.
         for _ in 0..8 {
             let ours = keys.keys.sign(message).unwrap();
@@ -57,7 +58,8 @@ fn agrees_with_another_implementation_on_every_method() {
             assert_eq!(ours.len(), signature.len(), "{method}");
             assert_eq!(ours == signature, !method.starts_with("PS") && !method.starts_with("ES"), "{method}");
         }
-        let (zeros, longer) = (vec![0; signature.len()], [&signature[..], &[0]].concat());
+        let zeros = vec![0; signature.len()];
+        let longer = [&signature[..], &[0]].concat();
         for forged in [&[][..], &signature[1..], &zeros, &longer] {
             assert!(!keys.keys.verifies(message, forged), "{method}");
         }
@@ -88,7 +90,8 @@ fn claims_of_the_wrong_type_are_rejected() {
         let token = [header, claims, ""].map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
         token::parse(&token, "HS256", |_, _| true).is_some()
     };
-    let (header, user) = (r#"{"alg":"HS256"}"#, r#""revision":1,"username":"root""#);
+    let header = r#"{"alg":"HS256"}"#;
+    let user = r#""revision":1,"username":"root""#;
     assert!(parses(header, &format!("{{{user}}}")));
     for name in ["exp", "iat", "nbf"] {
         for value in ["1", "null", "\"1\"", "true", "[]", "{}"] {

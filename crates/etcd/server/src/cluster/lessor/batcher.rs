@@ -43,7 +43,8 @@ impl RenewalBatcher {
     where
         F: Future<Output = Option<Vec<i64>>> + Send + 'static,
     {
-        let ((queue, queued), is_busy) = (mpsc::channel(QUEUED_MAX), Arc::<AtomicBool>::default());
+        let (queue, queued) = mpsc::channel(QUEUED_MAX);
+        let is_busy = Arc::<AtomicBool>::default();
         spawn(send_batches(queued, is_busy.clone(), batch_timeout, send));
         RenewalBatcher { queue, is_busy }
     }
@@ -116,7 +117,8 @@ mod tests {
         };
         let first = renew(1);
         let (_, hung) = batches.recv().await.unwrap();
-        let (again, other) = (renew(1), renew(2));
+        let again = renew(1);
+        let other = renew(2);
         let (ids, ttls_tx) = batches.recv().await.unwrap();
         assert_eq!(ids, [1, 2]);
         ttls_tx.send(vec![10, 20]).unwrap();

@@ -155,9 +155,11 @@ mod tests {
 
     #[test]
     fn leader_changes_version_only_for_new_cluster_or_on_request() {
-        let (new, flagged) =
-            (VersionPolicy { is_new: true, ..RESTARTED }, VersionPolicy { target: Some(Version::V3_6), ..RESTARTED });
-        let (none, enabled, ended) = (Downgrade::None, Downgrade::Enabled(Version::V3_5), Downgrade::Ended(Version::V3_5));
+        let new = VersionPolicy { is_new: true, ..RESTARTED };
+        let flagged = VersionPolicy { target: Some(Version::V3_6), ..RESTARTED };
+        let none = Downgrade::None;
+        let enabled = Downgrade::Enabled(Version::V3_5);
+        let ended = Downgrade::Ended(Version::V3_5);
         for (policy, cluster, downgrade, responses, expected) in [
             (new, "", none, &[][..], "3.6"),
             (new, "", none, &[GO_3_6, UNREACHABLE], "3.0"),

@@ -38,7 +38,8 @@ mod tests {
     async fn only_an_idle_client_that_others_wait_for_is_closed() {
         const FROZEN: Duration = Duration::from_millis(10);
         let holder = Budget::new(FairShare::bytes(1 << 20, 0));
-        let (other, _unread) = (holder.for_new_connection(), holder.charge(1 << 20));
+        let other = holder.for_new_connection();
+        let _unread = holder.charge(1 << 20);
         let idle_time = Cell::new(Duration::MAX);
         let mut closed = pin!(harms_others(&holder, FROZEN, || idle_time.get()));
         assert!(timeout(10 * FROZEN, &mut closed).await.is_err(), "no connection waits");

@@ -100,7 +100,8 @@ pub(crate) struct RequestBuffer {
 
 impl RequestBuffer {
     pub(crate) fn new(body: Body, budgets: &Budgets) -> RequestBuffer {
-        let (requests, buffered) = (budgets.requests.clone(), budgets.buffers());
+        let requests = budgets.requests.clone();
+        let buffered = budgets.buffers();
         RequestBuffer { body, bytes: Vec::new(), start: 0, requests, upload: None, buffered }
     }
 
@@ -133,7 +134,8 @@ impl RequestBuffer {
     pub(crate) fn consume(&mut self, count: usize) -> Option<Reservation> {
         self.start += count;
         if self.start >= self.unread().len() {
-            (self.bytes, self.start) = (self.unread().to_vec(), 0);
+            self.bytes = self.unread().to_vec();
+            self.start = 0;
         }
         self.charge_buffered();
         self.upload.take().map(|upload| upload.finish(count))
@@ -155,7 +157,8 @@ mod tests {
     async fn slow_upload_holds_only_what_has_arrived() {
         const MIB: usize = 1 << 20;
         let slow = Budget::new(FairShare::bytes(0, COPIES * MIB));
-        let (mut first, _second) = (Upload::begin(&slow, MIB).await, Upload::begin(&slow, MIB).await);
+        let mut first = Upload::begin(&slow, MIB).await;
+        let _second = Upload::begin(&slow, MIB).await;
         let other = slow.for_new_connection();
         let _third = other.charge(MIB / 2);
         assert!(Upload::begin(&other, MIB).now_or_never().is_none());

@@ -144,7 +144,8 @@ mod tests {
             assert_eq!(encoded_kv_bytes(bare.clone(), bytes), message::encoded_len(KVS, &kv));
             let range = RangeResponse { header: header(), kvs: vec![kv.clone(); bytes % 4], more: true, count: 9 };
             assert_eq!(range.framed(), framed_range(range.clone()));
-            let (deletion, mut out) = (DeleteRangeResponse { header: header(), deleted: 2, prev_kvs: vec![kv; 2] }, Vec::new());
+            let deletion = DeleteRangeResponse { header: header(), deleted: 2, prev_kvs: vec![kv; 2] };
+            let mut out = Vec::new();
             encode_deletion(deletion.clone(), &mut out);
             assert_eq!(out, deletion.encode_to_vec());
             let txn = |responses: [Response; 2]| TxnResponse {

@@ -179,7 +179,8 @@ pub(crate) fn incomplete_response(cause: &Status) -> Status {
 impl PartialResponse {
     /// Encodes everything except the unread keys.
     pub(crate) async fn encode(self, ctx: &ClientServiceContext, format: Format) -> Result<StreamedResponse, Status> {
-        let (is_write, header) = (self.rest.is_write, ctx.header());
+        let is_write = self.rest.is_write;
+        let header = ctx.header();
         let response = match format {
             Format::Grpc => protobuf::lay_out(ctx, self).await,
             Format::Json(kind) => offload_if(true, move || json::lay_out(header, self, kind)).await,
@@ -241,7 +242,8 @@ impl StreamedResponse {
             Some(ResponsePart::Keys(cursor)) => cursor,
         };
 
-        let (view, encode) = (self.view_for(ctx, &cursor).await?, self.encode);
+        let view = self.view_for(ctx, &cursor).await?;
+        let encode = self.encode;
         let bytes = limit_read_bytes(CHUNK_BYTES, &ctx.budgets.responses);
         let next = ctx.workers.background.run(move || {
             let chunk = encode(check_read(&view, view.next_chunk(&mut cursor, bytes))?, &cursor);

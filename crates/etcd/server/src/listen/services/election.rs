@@ -91,7 +91,8 @@ impl Election for ElectionService {
         let observer = ObserveStream { campaign, leader: None };
         let service = self.clone();
         let responses = stream::try_unfold((observer, access), move |(mut observer, mut access)| {
-            let (service, budgets) = (service.clone(), budgets.clone());
+            let service = service.clone();
+            let budgets = budgets.clone();
             async move {
                 let permission = Query::Range(observer.campaign.oldest());
                 let (revision, kv) = access.while_permitted(&permission, observer.next()).await.map_err(step_error)??;

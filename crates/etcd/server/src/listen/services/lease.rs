@@ -141,7 +141,9 @@ fn run_in_order<F: Future>(
     renewals: impl Stream<Item = F> + Unpin,
     mut reservation: Reservation,
 ) -> impl Stream<Item = F::Output> {
-    let (mut renewals, mut running, mut waiting) = (renewals.fuse(), FuturesOrdered::new(), None);
+    let mut renewals = renewals.fuse();
+    let mut running = FuturesOrdered::new();
+    let mut waiting = None;
     stream::poll_fn(move |cx| {
         while running.len() < CONCURRENT_RENEWALS_MAX
             && let Poll::Ready(Some(renewal)) =

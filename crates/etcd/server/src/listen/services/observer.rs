@@ -102,7 +102,8 @@ impl<'a> CallObserver<'a> {
     pub(super) fn begin(&mut self, metadata: &MetadataMap, message: &Bytes, is_admitted: bool) {
         self.progress = Some(Progress::start());
         self.set_credentials(metadata);
-        (self.message, self.request_bytes) = (message.clone(), message.len());
+        self.message = message.clone();
+        self.request_bytes = message.len();
         if self.method.class == MethodClass::Administrative {
             self.user = self.user();
         }
@@ -194,7 +195,8 @@ impl<'a> CallObserver<'a> {
             && !changes.is_empty()
         {
             let origin = origin.unwrap_or_else(|| audit.origin(self.name(), self.client.address, None));
-            let (user, error) = (self.user(), error.map(Status::message));
+            let user = self.user();
+            let error = error.map(Status::message);
             audit.record(
                 &AuditEvent { origin: Some(&origin), user: user.as_ref(), outcome, error, index: None, revision: None },
                 changes,
@@ -207,8 +209,12 @@ impl<'a> CallObserver<'a> {
     }
 
     fn log_administrative(&self, outcome: Outcome, error: Option<&Status>) {
-        let (method, request, remote, user) = (self.name(), self.request_text(), self.client.address, self.user_text());
-        let (result, error) = (outcome.name(), error.map(|error| admin::text(error.message().as_bytes())));
+        let method = self.name();
+        let request = self.request_text();
+        let remote = self.client.address;
+        let user = self.user_text();
+        let result = outcome.name();
+        let error = error.map(|error| admin::text(error.message().as_bytes()));
         if error.is_none() {
             return info!(target: ADMINISTRATIVE, method, request, %remote, user, result, "administrative request");
         }
@@ -222,7 +228,8 @@ impl<'a> CallObserver<'a> {
     fn log_failed_authentication(&self, error: &Status) {
         let Some(suppressed) = self.ctx.metrics.request_log.authentication.admit(Instant::now()) else { return };
         let request: AuthenticateRequest = prost::Message::decode(self.message.clone()).unwrap_or_default();
-        let (user, remote) = (admin::text(request.name.as_bytes()), self.client.address);
+        let user = admin::text(request.name.as_bytes());
+        let remote = self.client.address;
         warn!(user, %remote, error = error.message(), suppressed, "invalid authentication was requested");
     }
 

@@ -211,7 +211,8 @@ impl WatchStream {
     /// Encodes a run of unsent event responses, or one other response. Of a fragmented response, returns the first fragment and
     /// queues the rest.
     fn encode_unsent(&mut self) -> Option<FramedMessages> {
-        let (unsent, mut weight) = (self.unsent.as_slice(), 0);
+        let unsent = self.unsent.as_slice();
+        let mut weight = 0;
         let first = unsent.first()?;
         let run = unsent.iter().take_while(|response| {
             weight += response.weight();

@@ -73,7 +73,8 @@ pub(crate) async fn serve(
     server: ConnectionServer,
 ) {
     let ConnectionServer { acceptor, config, services, mut closing, connected, budgets, .. } = server;
-    let (descriptor, address) = (caller.0.as_raw_fd(), caller.1);
+    let descriptor = caller.0.as_raw_fd();
+    let address = caller.1;
 
     let handshake_timeout = if slot.is_over_limit() { OVER_LIMIT_TIMEOUT } else { Duration::MAX };
     // Boxed, like the HTTP/1.1 future below, so that an open gRPC connection retains the memory of neither.
@@ -116,7 +117,8 @@ pub(crate) async fn serve(
 
 /// Reads until the HTTP/2 preface is complete or the input diverges from it.
 async fn first_bytes(stream: &mut Stream) -> io::Result<Vec<u8>> {
-    let (mut first, mut count) = (vec![0; PREFACE.len()], 0);
+    let mut first = vec![0; PREFACE.len()];
+    let mut count = 0;
     while count < PREFACE.len() && PREFACE.starts_with(&first[..count]) {
         match stream.read(&mut first[count..]).await? {
             0 => break,

@@ -134,7 +134,8 @@ impl GrpcCall<'_> {
 
         responder.send_headers(&HEAD);
         observer.begin_sending();
-        let (bytes, sent) = (response.message_bytes, response.send(self.ctx, &mut responder).await);
+        let bytes = response.message_bytes;
+        let sent = response.send(self.ctx, &mut responder).await;
 
         let outcome = sent.as_ref().map(|()| bytes).map_err(Status::code);
         observer.finish(sent.as_ref().map(|()| bytes));
@@ -190,7 +191,8 @@ impl GrpcCall<'_> {
     async fn read_small_message(&self, body: &mut RequestBody, bytes: usize, is_compressed: bool) -> Result<Bytes, Status> {
         let mut message = self.next_chunk(body).await?.ok_or_else(truncated)?;
         if message.len() < bytes {
-            let (_reservation, mut buffer) = (self.ctx.budgets.calls.charge(bytes), BytesMut::from(message));
+            let _reservation = self.ctx.budgets.calls.charge(bytes);
+            let mut buffer = BytesMut::from(message);
             while buffer.len() < bytes {
                 buffer.extend_from_slice(&self.next_chunk(body).await?.ok_or_else(truncated)?);
             }
@@ -207,7 +209,8 @@ impl GrpcCall<'_> {
         bytes_max: usize,
         is_compressed: bool,
     ) -> Result<(Bytes, Option<Reservation>), Status> {
-        let (mut upload, mut buffer) = (Upload::begin(&self.ctx.budgets.requests, bytes_max).await, Vec::new());
+        let mut upload = Upload::begin(&self.ctx.budgets.requests, bytes_max).await;
+        let mut buffer = Vec::new();
         while buffer.len() < bytes {
             let chunk = upload.receive(buffer.len(), bytes_max, self.next_chunk(body)).await?;
             append(&mut buffer, &chunk.ok_or_else(truncated)?, bytes);

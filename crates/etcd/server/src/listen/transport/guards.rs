@@ -60,7 +60,8 @@ impl Guards {
 
     /// Admits any request except a gRPC call on a port that offers gRPC.
     pub(super) async fn admit(&self, request: &Request<()>, services: &Services, budgets: &Budgets) -> Route {
-        let (config, path) = (&services.ctx.config, request.uri().path());
+        let config = &services.ctx.config;
+        let path = request.uri().path();
         match self.apis {
             ClientPortApis::GrpcOnly if path == usage::ROUTE => {}
             ClientPortApis::GrpcOnly => return Route::Rejected(http::not_found()),

@@ -40,7 +40,9 @@ pub(super) fn startup_view(reason: &str) -> ClusterView {
 pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
     let facts = ctx.diagnosis.recent_facts().await;
     let now = wall_ms();
-    let (status, logs, own_name) = (ctx.status.status(), ctx.status.poll_last_indexes(), ctx.config.name.clone());
+    let status = ctx.status.status();
+    let logs = ctx.status.poll_last_indexes();
+    let own_name = ctx.config.name.clone();
     let log = |id| logs.get(&id).map(u64::to_string).unwrap_or_default();
 
     let mut peers = ctx.membership.transport.link_reports();
@@ -66,7 +68,8 @@ pub(super) async fn view(ctx: &ClientServiceContext) -> ClusterView {
     };
 
     let rejected_peers: SmallMap<NodeId, String> = ctx.rejected_peers.all().into_iter().collect();
-    let (mut members, mut links) = (vec![own], Vec::new());
+    let mut members = vec![own];
+    let mut links = Vec::new();
     for peer in &peers {
         links.push(Link {
             between: [own_name.clone(), peer.name.clone()],

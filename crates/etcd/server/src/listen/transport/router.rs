@@ -44,7 +44,9 @@ impl PerConnectionRouter {
         client: Client,
         budgets: Budgets,
     ) -> PerConnectionRouter {
-        let (ctx, request_received, upgrade) = (OnceLock::new(), Notify::new(), Mutex::new(None));
+        let ctx = OnceLock::new();
+        let request_received = Notify::new();
+        let upgrade = Mutex::new(None);
         PerConnectionRouter {
             services,
             ctx,

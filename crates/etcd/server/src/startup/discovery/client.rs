@@ -53,9 +53,11 @@ impl Client {
             endpoint = endpoint.http2_keep_alive_interval(service.keepalive_time).keep_alive_timeout(service.keepalive_timeout);
         }
 
-        let (http, url) = (HttpClient::new(tls.clone(), service.dial_timeout), url.clone());
+        let http = HttpClient::new(tls.clone(), service.dial_timeout);
+        let url = url.clone();
         let dial = tower::service_fn(move |_: Uri| {
-            let (http, url) = (http.clone(), url.clone());
+            let http = http.clone();
+            let url = url.clone();
             async move { http.wrap_socket(&url, connect(&url).await?).await.map(TokioIo::new) }
         });
         let channel =

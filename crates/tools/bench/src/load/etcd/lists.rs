@@ -26,7 +26,8 @@ pub(crate) struct BackgroundListLoad {
 impl BackgroundListLoad {
     /// Starts one client per member.
     pub(crate) fn start(members: Vec<Target>, range: RangeRequest) -> BackgroundListLoad {
-        let (stop, message) = (Arc::<AtomicBool>::default(), Bytes::from(outgoing(range).framed()));
+        let stop = Arc::<AtomicBool>::default();
+        let message = Bytes::from(outgoing(range).framed());
         let stopped = stop.clone();
         let thread = std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -9,7 +9,8 @@ use consensus::{EntryKind, Persist, Position};
 impl Checker<RaftRules> {
     /// The membership changes in a member's log after `index`.
     pub fn changes_after(&self, member: usize, index: u64) -> impl Iterator<Item = Position> {
-        let (changes, log) = (&self.protocol.change_positions, &self.members[member].log);
+        let changes = &self.protocol.change_positions;
+        let log = &self.members[member].log;
         let later = changes[changes.partition_point(|change| change.index <= index)..].iter().copied();
         later
             .take_while(move |change| change.index <= log.len() as u64)
@@ -69,7 +70,8 @@ impl Checker<RaftRules> {
     /// A member's configuration is the result of the changes that it has applied, even after a snapshot or a restart. A leader
     /// tracks exactly its members.
     pub(crate) fn check_configuration(&mut self, member: usize, raft: &raft::Raft) {
-        let (actual, expected) = (raft.configuration(), self.configuration_of(member));
+        let actual = raft.configuration();
+        let expected = self.configuration_of(member);
         let is_tracked = |id| raft.progress().any(|(tracked, _)| tracked == id);
         let detail = if actual != expected {
             format!("member {} uses {actual:?}, but its applied entries result in {expected:?}", member + 1)

@@ -86,7 +86,8 @@ impl Checker<RaftRules> {
     pub(crate) fn check_vote_rejection(&mut self, member: usize, leader: NodeId) {
         let Some(leader) = self.member_of(leader) else { return };
         let protocol = &self.members[member].protocol;
-        let (exited, received) = (protocol.exited_incarnations[leader], protocol.received_incarnations[leader]);
+        let exited = protocol.exited_incarnations[leader];
+        let received = protocol.received_incarnations[leader];
         if self.protocol.settings.early_election && exited != 0 && received <= exited {
             let detail = format!("member {} is still waiting for leader {}, which was reported down", member + 1, leader + 1);
             self.violate(Invariant::Liveness, detail);
@@ -149,7 +150,10 @@ impl Checker<RaftRules> {
         record.protocol.lossy_until = Instant::ZERO;
         record.protocol.matched.fill(0);
         record.protocol.rounds.clear();
-        let (term, id, incarnation, last) = (record.term, record.id, record.incarnation, record.last());
+        let term = record.term;
+        let id = record.id;
+        let incarnation = record.incarnation;
+        let last = record.last();
         self.leader_changes += 1;
         if let Some(&(other, other_incarnation)) = self.leaders.get(&term) {
             let detail = format!(

@@ -80,7 +80,8 @@ mod tests {
 
     /// Starts a member that honors no lease, under a checker that expects lease reads.
     fn start(checker: &SharedChecker<RaftRules>) -> CheckedCore<RaftRules> {
-        let (hard_state, zero) = (HardState { epoch: 1, ..HardState::default() }, Position::ZERO);
+        let hard_state = HardState { epoch: 1, ..HardState::default() };
+        let zero = Position::ZERO;
         let state = RecoveredState { hard_state, base: zero, runs: Vec::new(), last: zero, applied: zero, configuration: None };
         checker.borrow_mut().members[0].hard_state_synced = hard_state;
         checker.borrow_mut().on_started(0, &state);

@@ -42,7 +42,8 @@ impl Checker<RaftRules> {
         if !self.protocol.settings.check_quorum || now <= self.members[member].protocol.quorum_valid_until {
             return;
         }
-        let (timeout, heartbeat) = (self.protocol.settings.election_timeout, self.protocol.settings.heartbeat_interval);
+        let timeout = self.protocol.settings.election_timeout;
+        let heartbeat = self.protocol.settings.heartbeat_interval;
         let last_contact = self.last_quorum_contact(member, now);
         let record = &self.members[member];
         // After a pause, the leader gets a grace period to receive messages, once per loss of contact.

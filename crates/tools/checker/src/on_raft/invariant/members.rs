@@ -35,7 +35,8 @@ impl Checker<RaftRules> {
     /// Checks, after an election or commit, that the member's quorums intersect those of the newest configuration, which other
     /// members may be using.
     pub(crate) fn check_overlap(&mut self, member: usize) {
-        let (active, newest) = (self.configuration_of(member), self.protocol.newest());
+        let active = self.configuration_of(member);
+        let newest = self.protocol.newest();
         // Winning a superseded term has no effect.
         if self.members[member].term >= self.last_led_epoch && !quorums_intersect(active, newest) {
             let detail = format!(

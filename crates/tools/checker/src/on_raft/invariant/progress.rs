@@ -11,7 +11,8 @@ impl Checker<RaftRules> {
         let record = &mut self.members[member];
         for (id, progress) in raft.progress() {
             let index = id.0 as usize - 1;
-            let (matched, next) = (progress.matched(), progress.next());
+            let matched = progress.matched();
+            let next = progress.next();
             if matched >= next || matched > last || matched < record.protocol.matched[index] {
                 invalid = Some((id, matched, next, record.protocol.matched[index]));
             }

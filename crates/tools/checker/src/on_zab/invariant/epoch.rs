@@ -15,7 +15,9 @@ impl Checker<ZabRules> {
         // The leader may have started from an uncommitted snapshot. That is now committed, although the leader's commit position
         // does not advance.
         record.commit = record.commit.min(self.committed.len() as u64);
-        let (id, incarnation, last) = (record.id, record.incarnation, record.last());
+        let id = record.id;
+        let incarnation = record.incarnation;
+        let last = record.last();
         self.leader_changes += 1;
         if let Some(&(other, other_incarnation)) = self.leaders.get(&epoch) {
             let detail = format!(

@@ -25,7 +25,8 @@ impl Checker<ZabRules> {
             return self.violate(Invariant::SyncBeforeAck, detail);
         }
         let leader_record = &self.members[leader];
-        let (leader_id, learner_id) = (leader_record.id, self.members[member].id);
+        let leader_id = leader_record.id;
+        let learner_id = self.members[member].id;
         if self.has_initial_history(member, epoch, leader_id, self.members[member].synced) != Some(false) {
             self.protocol.acknowledged.insert((epoch, leader_id, learner_id));
         }

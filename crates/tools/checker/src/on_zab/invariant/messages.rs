@@ -10,7 +10,9 @@ impl Checker<ZabRules> {
     /// Checks a packet from a learner to its leader.
     pub(crate) fn check_learner_packet(&mut self, member: usize, leader: usize, packet: &Packet) {
         let record = &self.members[member];
-        let (hard_state, synced, acknowledged) = (record.hard_state, record.hard_state_synced, record.protocol.sync.acknowledged);
+        let hard_state = record.hard_state;
+        let synced = record.hard_state_synced;
+        let acknowledged = record.protocol.sync.acknowledged;
         if record.is_leader() {
             return self.report_illegal(member, leader, packet, "sender is a leader");
         }

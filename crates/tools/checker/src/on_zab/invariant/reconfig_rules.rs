@@ -28,7 +28,8 @@ impl Checker<ZabRules> {
         for output in outputs {
             let is_leader = self.members[member].is_leader();
             let record = &mut self.members[member].protocol;
-            let (epoch_acks, new_leader_acks) = (record.epoch_acks, record.new_leader_acks);
+            let epoch_acks = record.epoch_acks;
+            let new_leader_acks = record.new_leader_acks;
             match output {
                 Output::ChangeRole { .. } => (record.epoch_acks, record.new_leader_acks) = (0, 0),
                 Output::Persist(persist)

@@ -39,7 +39,8 @@ impl Checker<ZabRules> {
 
     /// Records the result of a startup. A server without a `repair_bound` must have all its synced data, as after any crash.
     pub fn on_recovered(&mut self, member: usize, repair_bound: Option<Position>) {
-        let (was_damaged, was_repairing) = (self.protocol.damaged.contains(&member), self.protocol.lost.contains_key(&member));
+        let was_damaged = self.protocol.damaged.contains(&member);
+        let was_repairing = self.protocol.lost.contains_key(&member);
         self.protocol.damaged.remove(&member);
         if was_damaged || was_repairing {
             self.members[member].snapshot = 0;
@@ -48,7 +49,8 @@ impl Checker<ZabRules> {
         if let Some(lost) = self.protocol.lost.get_mut(&member) {
             lost.bound = bound;
         } else {
-            let (record, last) = (&self.members[member], self.synced_prefix(member));
+            let record = &self.members[member];
+            let last = self.synced_prefix(member);
             let committed = record.log.iter().zip(&self.committed).take_while(|(own, committed)| own == committed).count() as u64;
             let lost =
                 LostHistory { summary: (record.hard_state_synced.current, last), committed: committed.min(record.synced), bound };

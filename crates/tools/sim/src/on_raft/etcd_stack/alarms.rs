@@ -22,7 +22,8 @@ pub(super) fn on_alarm_client(world: &mut EtcdWorld) {
     world.clients.schedule_soon(&mut world.time, EtcdEvent::AlarmClientActs);
     let Some(member) = world.clients.random_member(&world.members) else { return };
     let active: Vec<Alarm> = world.clients.keyspace_checker.borrow().alarms.active.iter().copied().collect();
-    let (is_calm, rng) = (!world.faults.is_active() || world.workload.is_stopped, &mut world.clients.rng);
+    let is_calm = !world.faults.is_active() || world.workload.is_stopped;
+    let rng = &mut world.clients.rng;
     let request = |action, Alarm { alarm, member }| Command::Alarm(AlarmRequest { action, member, alarm });
     let random = Alarm { alarm: pick(rng, &[AlarmKind::NoSpace, AlarmKind::Corrupt]), member: 1 + rng.below(2) };
     let command = match rng.below(200) {
@@ -44,7 +45,8 @@ impl AlarmModel {
 
     /// Returns the alarms in the response.
     pub(super) fn apply(&mut self, AlarmRequest { action, member, alarm: kind }: AlarmRequest) -> Vec<Alarm> {
-        let (alarm, before) = (Alarm { alarm: kind, member }, self.of_kind(kind));
+        let alarm = Alarm { alarm: kind, member };
+        let before = self.of_kind(kind);
         match action {
             AlarmAction::Get => return before,
             AlarmAction::Deactivate if !before.contains(&alarm) => return Vec::new(),

@@ -23,7 +23,8 @@ pub(super) fn on_auth_client(world: &mut EtcdWorld) {
     world.clients.schedule_soon(&mut world.time, EtcdEvent::AuthClientActs);
     let Some(member) = world.clients.random_member(&world.members) else { return };
     let keyspace_checker = world.clients.keyspace_checker.borrow();
-    let (auth, lease) = (keyspace_checker.auth.clone(), keyspace_checker.model.leases.keys().next().copied());
+    let auth = keyspace_checker.auth.clone();
+    let lease = keyspace_checker.model.leases.keys().next().copied();
     drop(keyspace_checker);
     let request = Command::Auth(next_request(&mut world.clients.rng, &auth));
     let command = match (world.clients.rng.below(16), lease) {
@@ -48,9 +49,11 @@ fn is_ordered(key: &Bytes, range_end: &Bytes) -> bool {
 }
 
 fn next_request(rng: &mut Rng, auth: &AuthModel) -> AuthRequest {
-    let (user, role): (Bytes, Bytes) = (pick(rng, &USERS).into(), pick(rng, &ROLES).into());
+    let user: Bytes = pick(rng, &USERS).into();
+    let role: Bytes = pick(rng, &ROLES).into();
     let (key, range_end) = pick(rng, &RANGES);
-    let (key, range_end) = (Bytes::from(key), Bytes::from(range_end));
+    let key = Bytes::from(key);
+    let range_end = Bytes::from(range_end);
     let password = Some(PasswordHash(rng.next_u64().to_string().into()));
     // Mostly build up a state in which permissions matter.
     match rng.below(40) {
@@ -95,7 +98,8 @@ impl EtcdClientsAndServers {
     }
 
     fn random_caller(&mut self, plan: &Plan<Raft<EtcdStack>>) -> Option<Caller> {
-        let (revision, rng) = (self.keyspace_checker.borrow().auth.revision(), &mut self.rng);
+        let revision = self.keyspace_checker.borrow().auth.revision();
+        let rng = &mut self.rng;
         match plan.uses(Feature::Auth).then(|| rng.below(16))? {
             0..5 => None,
             5 => Some(Caller::default()),

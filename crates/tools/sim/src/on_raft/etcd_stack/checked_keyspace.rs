@@ -349,7 +349,8 @@ impl StateMachine for CheckedKeyspace {
         request: KeyspaceRequest,
         events: &mut Vec<Infallible>,
     ) -> Option<KeyspaceResult> {
-        let (before, values_read) = (self.inner.revision(), self.inner.values().lookups());
+        let before = self.inner.revision();
+        let values_read = self.inner.values().lookups();
         let response = self.inner.begin_apply(position, request.command.clone(), events);
         self.record_applied(ApplyInProgress { position, request, before, values_read }, response)
     }
@@ -444,7 +445,8 @@ impl StateMachine for CheckedKeyspace {
     fn due(&mut self, now: Instant) -> Vec<KeyspaceRequest> {
         let due = self.inner.due(now);
         let member = NodeId(self.member as u64 + 1);
-        let (term, time) = (self.term(), self.time());
+        let term = self.term();
+        let time = self.time();
         let mut requests = Vec::new();
         for command in due {
             if let Some(detail) = self.lease_audit.check_issued(now, &command) {

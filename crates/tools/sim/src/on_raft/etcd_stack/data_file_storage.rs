@@ -106,7 +106,8 @@ impl MachineStorage for DataFileStorage {
         let position = sealed.position();
         let machine = sealed.install(log)?;
         self.file = machine.values().file().clone();
-        (self.file_number, self.applied_at_open) = (self.file_number + 1, position);
+        self.file_number += 1;
+        self.applied_at_open = position;
         self.durable = None;
         Ok((SnapshotMeta { position, configuration: None }, CheckedKeyspace::new(machine)))
     }

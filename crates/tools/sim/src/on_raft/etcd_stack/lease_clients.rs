@@ -140,7 +140,8 @@ fn hold_lease(world: &mut EtcdWorld, client: usize) {
 fn renew(world: &mut EtcdWorld, client: usize, member: usize) {
     let keep_alive = world.clients.next_id();
     let lease_client = &mut world.clients.lease_clients[client];
-    (lease_client.state, lease_client.keep_alive) = (LeaseState::Renewing(0), keep_alive);
+    lease_client.state = LeaseState::Renewing(0);
+    lease_client.keep_alive = keep_alive;
     lease_client.follower_renewal = None;
     let Some(process) = &world.members[member].process else { return };
     let Some(leader) = process.replica.status().leader.map(member_index) else { return };
@@ -243,7 +244,9 @@ fn on_renewal(world: &mut EtcdWorld, client: usize, member: usize, renewal: Rene
     match renewal {
         Renewal::Renewed { ttl, checkpointed: false } => {
             let lease_client = &mut world.clients.lease_clients[client];
-            (lease_client.state, lease_client.last_confirmed, lease_client.ttl) = (LeaseState::Holding, now, ttl);
+            lease_client.state = LeaseState::Holding;
+            lease_client.last_confirmed = now;
+            lease_client.ttl = ttl;
             let mut keyspace_checker = world.clients.keyspace_checker.borrow_mut();
             keyspace_checker.count("leases renewed");
             keyspace_checker.guarantee_ttl(lease, now, ttl);
@@ -251,8 +254,9 @@ fn on_renewal(world: &mut EtcdWorld, client: usize, member: usize, renewal: Rene
         Renewal::Renewed { ttl, checkpointed: true } => {
             let token = world.clients.next_token();
             let lease_client = &mut world.clients.lease_clients[client];
-            (lease_client.state, lease_client.since, lease_client.ttl) =
-                (LeaseState::ClearingCheckpoint { token, term, received_at: now }, now, ttl);
+            lease_client.state = LeaseState::ClearingCheckpoint { token, term, received_at: now };
+            lease_client.since = now;
+            lease_client.ttl = ttl;
             world.clients.keyspace_checker.borrow_mut().count("checkpoints cleared");
             let cleared = vec![LeaseCheckpoint { id: lease, remaining_ttl: 0 }];
             send_command(world, member, Requester::LeaseClient(client), Command::LeaseCheckpoint(cleared));

@@ -98,7 +98,8 @@ pub(super) fn on_membership_sample(world: &mut EtcdWorld, member: usize) {
 
 /// Returns the learner to promote, if any.
 fn sample_promotion(world: &mut EtcdWorld, member: usize, check: &MembershipCheck<'_>) -> Option<NodeId> {
-    let (now, timeout) = (world.members[member].clock.read(world.time.now()), world.plan.config.election_timeout);
+    let now = world.members[member].clock.read(world.time.now());
+    let timeout = world.plan.config.election_timeout;
     let learners = learners(&mut world.members, member);
     let state = &mut world.clients.servers[member].membership;
     let required = state.commits.front().map_or(0, |&(_, commit)| commit);
@@ -133,7 +134,8 @@ fn applied_members(members: &Members<Raft<EtcdStack>>, member: usize) -> Option<
 }
 
 fn strict_check<'a>(world: &mut EtcdWorld, member: usize, members: &'a [Member]) -> MembershipCheck<'a> {
-    let (server, mut connected) = (&mut world.clients.servers[member], SmallMap::new());
+    let server = &mut world.clients.servers[member];
+    let mut connected = SmallMap::new();
     for peer in 0..world.members.len() {
         let link = world.links.end(peer, member).link;
         if link.is_up() {

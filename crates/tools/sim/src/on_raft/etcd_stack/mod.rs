@@ -163,7 +163,8 @@ impl Stack for EtcdStack {
 
     fn adjust_replica_options(options: &mut replica::Options) {
         // The durable data file replaces snapshots.
-        (options.snapshot_entries, options.snapshot_bytes) = (u64::MAX, u64::MAX);
+        options.snapshot_entries = u64::MAX;
+        options.snapshot_bytes = u64::MAX;
     }
 
     fn admit_change(world: &mut EtcdWorld, member: usize, change: MemberChange, request: &mut KeyspaceRequest) -> bool {
@@ -254,8 +255,9 @@ fn start_etcd_clients(world: &mut EtcdWorld) {
     clients.lease_clients = (0..1 + rng.below(4)).map(|_| LeaseClient::default()).collect();
     clients.watch_clients = (0..1 + rng.below(5)).map(|_| WatchClient::new(&mut rng)).collect();
     clients.rng = rng;
-    let (kv_clients, lease_clients, watch_clients) =
-        (clients.kv_clients.len(), clients.lease_clients.len(), clients.watch_clients.len());
+    let kv_clients = clients.kv_clients.len();
+    let lease_clients = clients.lease_clients.len();
+    let watch_clients = clients.watch_clients.len();
     (0..kv_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::KvClientActs(client)));
     (0..lease_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::LeaseClientActs(client)));
     (0..watch_clients).for_each(|client| world.clients.schedule_soon(&mut world.time, EtcdEvent::WatchClientActs(client)));
@@ -384,7 +386,8 @@ fn await_clients_served(world: &mut EtcdWorld, core: &[usize]) {
             let (progress, since) = &mut reached[client];
             let now = world.clients.watch_clients[client].progress();
             if now != *progress || missing.is_none() {
-                (*progress, *since) = (now, world.time.now());
+                *progress = now;
+                *since = world.time.now();
             } else if world.time.now().since(*since) > WATCH_PROGRESS_TIMEOUT {
                 return world.violate(Invariant::WatchesAreReliable, missing.unwrap_or_default());
             }

@@ -32,7 +32,8 @@ impl ReadIndexes {
 }
 
 pub(super) fn await_read_index(world: &mut EtcdWorld, member: usize, token: u64, query: Query) {
-    let (incarnation, mut enqueued) = (world.members[member].incarnation, None);
+    let incarnation = world.members[member].incarnation;
+    let mut enqueued = None;
     let round = world.clients.servers[member].read_indexes.shared.join(|request| {
         enqueued = Some(request);
         Rc::default()

@@ -395,7 +395,8 @@ impl EtcdWorld {
                 flushes::begin_flush(self, member, PendingFlush { file, data: data.clone(), flush: Box::new(flush) })
             }
             HousekeepingEffect::Hash(file, job) => {
-                let (delay, view) = (self.read_latency(50), self.process(member).replica.machine().inner.read_view().into());
+                let delay = self.read_latency(50);
+                let view = self.process(member).replica.machine().inner.read_view().into();
                 self.clients.schedule(
                     &mut self.time,
                     delay,
@@ -445,7 +446,8 @@ impl EtcdWorld {
         let Some((client, last)) = server.streams.get_mut(&stream) else { return };
         let arrival = (self.time.now() + latency).max(*last + Duration::from_nanos(1));
         *last = arrival;
-        let (client, delay) = (*client, arrival.since(self.time.now()));
+        let client = *client;
+        let delay = arrival.since(self.time.now());
         self.clients.schedule(&mut self.time, delay, EtcdEvent::DeliverResponse { client, stream, response });
     }
 

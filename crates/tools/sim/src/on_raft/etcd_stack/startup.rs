@@ -65,7 +65,8 @@ pub(super) fn advance_startup(
         return;
     };
     let keyspace = &process.replica.machine().inner;
-    let (applied, committed) = (keyspace.applied().index, startup.committed_before);
+    let applied = keyspace.applied().index;
+    let committed = startup.committed_before;
     if startup.machine.advance(keyspace) == StartupState::Serving && applied < committed {
         let detail = format!("member {} serves at index {applied}, but {committed} was committed before it started", member + 1);
         checker.violate(Invariant::ReadsAreFresh, detail);

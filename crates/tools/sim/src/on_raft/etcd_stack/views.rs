@@ -44,7 +44,8 @@ pub(super) fn check_published(
     member: usize,
 ) {
     let (Some(view), Some(process)) = (&servers[member].view, &members[member].process) else { return };
-    let (published, revision) = (view.revision(), process.replica.machine().inner.revision());
+    let published = view.revision();
+    let revision = process.replica.machine().inner.revision();
     if published < revision {
         let detail =
             format!("member {} responded at revision {revision}, but its published view is at revision {published}", member + 1);

@@ -34,7 +34,8 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn start(environment: &Environment) -> anyhow::Result<ExitCode> {
-    let (dirs, pid_file) = (environment.data_dirs()?, PidFile::locate(environment)?);
+    let dirs = environment.data_dirs()?;
+    let pid_file = PidFile::locate(environment)?;
     if env_var("ZOO_DATADIR_AUTOCREATE_DISABLE").is_some()
         && let Some((name, dir)) = dirs.named().into_iter().find(|(_, dir)| !dir.join("version-2").is_dir())
     {
@@ -154,7 +155,8 @@ fn spawn(config: &Path, output: File) -> io::Result<(Child, UnixStream)> {
 }
 
 fn terminate(pid: Pid) -> anyhow::Result<()> {
-    let (number, deadline) = (pid.as_raw_nonzero(), Instant::now() + STOP_TIMEOUT);
+    let number = pid.as_raw_nonzero();
+    let deadline = Instant::now() + STOP_TIMEOUT;
     match kill_process(pid, Signal::TERM) {
         Ok(()) | Err(Errno::SRCH) => {}
         Err(error) => bail!("cannot signal process {number}: {error}; run this command as the server's user"),

@@ -93,7 +93,8 @@ pub(super) fn value<'a>(properties: &'a [Property], key: &str) -> Option<&'a str
 /// `dataDir` after an upgrade.
 fn default_config_dir(bin_dir: &Path, config: &Path) -> PathBuf {
     let candidates = ["../conf", DEBIAN_CONFIG_DIR, "/etc/zookeeper", "../etc/zookeeper"].map(|dir| bin_dir.join(dir));
-    let (local, installed) = (PathBuf::from("conf"), &candidates[0]);
+    let local = PathBuf::from("conf");
+    let installed = &candidates[0];
     // Environment files are sourced only under a candidate's absolute path.
     let local = candidates.iter().find(|dir| is_same_dir(dir, &local)).unwrap_or(&local);
     if local.join("zoo.cfg").is_file() {

@@ -24,7 +24,8 @@ pub(super) fn run(mut environment: Environment, arguments: &[String]) -> anyhow:
         Ok(ExitCode::FAILURE)
     };
 
-    let (mut id, mut force) = (None, false);
+    let mut id = None;
+    let mut force = false;
     let mut arguments = arguments.iter().map(String::as_str);
     while let Some(argument) = arguments.next() {
         let (name, inline) = argument.split_once('=').map_or((argument, None), |(name, value)| (name, Some(value)));
@@ -69,13 +70,15 @@ fn parse_id(text: &str) -> anyhow::Result<i64> {
 fn create(dirs: &DataDirs, id: Option<i64>) -> anyhow::Result<()> {
     let allow_missing = |error: io::Error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) };
     for dir in [&dirs.data, &dirs.log] {
-        let (myid, version_dir) = (dir.join("myid"), dir.join("version-2"));
+        let myid = dir.join("myid");
+        let version_dir = dir.join("version-2");
         fs::remove_file(&myid).or_else(allow_missing).map_err(cannot("remove", &myid))?;
         fs::remove_dir_all(&version_dir).or_else(allow_missing).map_err(cannot("remove", &version_dir))?;
         create_data_dir(dir).map_err(cannot("create", dir))?;
         storage::permissions::create_dir_all(&version_dir).map_err(cannot("create", &version_dir))?;
     }
-    let (myid, marker) = (dirs.data.join("myid"), dirs.data.join("initialize"));
+    let myid = dirs.data.join("myid");
+    let marker = dirs.data.join("initialize");
     match id {
         Some(id) => {
             println!("Using myid of {id}");

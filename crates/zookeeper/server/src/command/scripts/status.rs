@@ -136,7 +136,8 @@ async fn secure_srvr(socket: &EncryptedSocket) -> io::Result<Vec<u8>> {
     flush().await?;
     socket.try_write_vectored(&[IoSlice::new(b"srvr")])?;
     flush().await?;
-    let (mut response, mut buffer) = (Vec::new(), [0; 1024]);
+    let mut response = Vec::new();
+    let mut buffer = [0; 1024];
     loop {
         poll_fn(|context| socket.poll_read_ready(context)).await?;
         match socket.try_read(&mut buffer) {

@@ -36,7 +36,8 @@ impl ConfiguredValues {
                 continue;
             };
 
-            let (location, location_name) = (flag.location.clone(), flag.location.to_string());
+            let location = flag.location.clone();
+            let location_name = flag.location.to_string();
             if key.lookup == JavaKeyLookup::File {
                 self.record_unread(unknown::file_key_as_flag(&flag, key, name));
                 continue;
@@ -70,7 +71,8 @@ impl ConfiguredValues {
         if !self.is_from_file(BUFFER) {
             return None;
         }
-        let (location, setting) = (&entry.location, entry.redacted());
+        let location = &entry.location;
+        let setting = entry.redacted();
         (self.number(BUFFER) < ConfiguredValues::default().number(BUFFER)).then(|| {
             format!(
                 "{location}: {setting} lowers the request size limit, although Java ignores it in zoo.cfg: remove it, or set \
@@ -87,7 +89,8 @@ impl ConfiguredValues {
                 && !entry.value.is_empty()
                 && !key.kind.is_same(&entry.value, key.default)
             {
-                let (location, redacted) = (&entry.location, entry.redacted());
+                let location = &entry.location;
+                let redacted = entry.redacted();
                 warnings.push(format!(
                     "{location}: {redacted} has no effect in an ensemble, because Java servers ignore it in zoo.cfg: set \
                      -D{redacted} in JVMFLAGS or java.env on every server"

@@ -56,8 +56,11 @@ mod tests {
 
     /// Asks whenever that is allowed and no connection is open. Returns the time of the last request in three minutes.
     fn last_request_ms(delay_ms: u64) -> u64 {
-        let (start, ms) = (Instant::now(), Duration::from_millis);
-        let (mut wait, mut requests, mut open_since) = (DialBackWait::default(), Vec::new(), None);
+        let start = Instant::now();
+        let ms = Duration::from_millis;
+        let mut wait = DialBackWait::default();
+        let mut requests = Vec::new();
+        let mut open_since = None;
         for now in (0..180_000).step_by(10) {
             if open_since.is_none() && wait.remaining(start + ms(now)).is_zero() {
                 wait.on_request(start + ms(now), Duration::ZERO);
@@ -85,7 +88,8 @@ mod tests {
 
     #[test]
     fn peer_is_redialed_at_once_after_a_stable_connection() {
-        let (now, mut wait) = (Instant::now(), DialBackWait::default());
+        let now = Instant::now();
+        let mut wait = DialBackWait::default();
         (0..20).for_each(|_| wait.on_request(now, Duration::ZERO));
         assert_eq!(wait.remaining(now), BACKOFF_MAX);
         assert!(wait.on_close(now + BACKOFF_MAX, BACKOFF_MAX));

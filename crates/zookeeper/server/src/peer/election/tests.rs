@@ -39,7 +39,9 @@ fn with_fixture<F: Future<Output = ()>>(test: impl FnOnce(Fixture) -> F) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     LocalSet::new().block_on(&runtime, async {
         let port = || async { TcpListener::bind("127.0.0.1:0").await.expect("bind a free port") };
-        let (one, three, local) = (port().await, port().await, port().await);
+        let one = port().await;
+        let three = port().await;
+        let local = port().await;
         let mut config = Config::new("/nowhere");
         config.id = 2;
         for (id, listener) in [(1, &one), (2, &local), (3, &three)] {
@@ -179,7 +181,8 @@ fn higher_id_opens_the_connection() {
 #[test]
 fn distant_peer_gets_time_to_connect_back() {
     with_fixture(|fixture| async move {
-        let (requested_at, dial_time) = (Instant::now(), Duration::from_millis(80));
+        let requested_at = Instant::now();
+        let dial_time = Duration::from_millis(80);
         fixture.election.on_dial_back_requested(3, dial_time);
         // Neither a new vote nor the connection that the peer drops for the request causes an early second request.
         fixture.election.send(3, &vote(1));
@@ -254,7 +257,8 @@ fn request_from_a_new_address_replaces_an_unanswered_dial() {
     with_fixture(|fixture| async move {
         let unanswered = tokio::task::spawn_local(std::future::pending::<()>());
         if let Some(peer) = fixture.election.peers.borrow_mut().get_mut(&1) {
-            (peer.dialing, peer.connecting) = (true, Some(unanswered.abort_handle()));
+            peer.dialing = true;
+            peer.connecting = Some(unanswered.abort_handle());
         }
         fixture.election.send(1, &vote(5));
         let _request = fixture.connect_as(1).await;
@@ -266,7 +270,8 @@ fn request_from_a_new_address_replaces_an_unanswered_dial() {
 /// than the default two hours.
 async fn has_keep_alive(stream: &TcpStream) -> bool {
     let port = |address: io::Result<SocketAddr>| format!(":{:04X}", address.expect("get socket address").port());
-    let (local, remote) = (port(stream.peer_addr()), port(stream.local_addr()));
+    let local = port(stream.peer_addr());
+    let remote = port(stream.local_addr());
     // Retry: a different timer is shown while data is in flight.
     for _ in 0..100 {
         let table = std::fs::read_to_string("/proc/net/tcp").expect("read /proc/net/tcp");

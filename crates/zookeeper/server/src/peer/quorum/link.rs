@@ -166,7 +166,9 @@ async fn write_all(quorum: &QuorumTransport, peer: NodeId, link: &QuorumConnecti
             OutboxWriteResult::Snapshot(mut snapshot) => match snapshot.chunks.recv().await {
                 Some(Ok(chunk)) => link.outbox.borrow_mut().resume(chunk, snapshot),
                 ended => {
-                    let (to, connection, delivered) = (peer, link.id, ended.is_none());
+                    let to = peer;
+                    let connection = link.id;
+                    let delivered = ended.is_none();
                     quorum.inbox.put(PeerEvent::SnapshotSent { to, connection, delivered });
                     if let Some(Err(error)) = ended {
                         // Close the link, or the peer would keep waiting for the rest of the snapshot.
@@ -197,7 +199,8 @@ async fn read(
         }
 
         // Deliver all packets from one read as a batch.
-        let (buffered, mut snapshot) = (buffer.len(), None);
+        let buffered = buffer.len();
+        let mut snapshot = None;
         let mut invalid = None;
         messages.reserve(buffered.min(READ_BYTES) / PACKET_BYTES_AVERAGE);
         while snapshot.is_none() && invalid.is_none() {
@@ -233,7 +236,8 @@ async fn read(
 
         if !messages.is_empty() {
             let permit = limit.reserve(buffered - buffer.len()).await;
-            let (messages, extras) = (std::mem::take(&mut messages), std::mem::take(&mut batch_extras));
+            let messages = std::mem::take(&mut messages);
+            let extras = std::mem::take(&mut batch_extras);
             let (link, connection) = (LinkKind::Quorum, link.id);
             quorum.inbox.put(PeerEvent::Received { peer, link, connection, messages, extras, permit });
         }

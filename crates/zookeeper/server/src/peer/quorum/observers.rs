@@ -32,7 +32,8 @@ pub(super) struct ObserverPort {
 
 impl ObserverPort {
     pub(super) fn from_config(config: &Config) -> Option<ObserverPort> {
-        let (number, all_ips) = (config.observer_master_port?, config.quorum_listen_on_all_ips);
+        let number = config.observer_master_port?;
+        let all_ips = config.quorum_listen_on_all_ips;
         let port = ObserverPort { number, endpoints: RefCell::default(), all_ips, task: RefCell::default() };
         port.set_hosts(config.own_server()?);
         Some(port)

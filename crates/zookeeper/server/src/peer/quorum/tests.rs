@@ -47,12 +47,14 @@ fn with_two_servers<F: Future<Output = ()>>(test: impl FnOnce(TestServer, TestSe
 fn with_two_servers_of<F: Future<Output = ()>>(mut config: Config, test: impl FnOnce(TestServer, TestServer) -> F) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("build runtime");
     LocalSet::new().block_on(&runtime, async {
-        let (one, two) = (free_port().await, free_port().await);
+        let one = free_port().await;
+        let two = free_port().await;
         for (id, quorum_port) in [(1, one), (2, two)] {
             let addresses = vec![QuorumAndElectionAddress { host: "127.0.0.1".to_owned(), quorum_port, election_port: 1 }];
             config.ensemble.servers.insert(NodeId(id), Server { addresses, observer: false, client: None, secure_client: None });
         }
-        let (one, two) = (open(&config, 1, one).await, open(&config, 2, two).await);
+        let one = open(&config, 1, one).await;
+        let two = open(&config, 2, two).await;
         test(one, two).await;
     });
 }

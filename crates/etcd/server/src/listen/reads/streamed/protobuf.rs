@@ -80,7 +80,8 @@ async fn encoded_bytes(ctx: &ClientServiceContext, view: &Arc<ReadView>, mut cur
 
 /// Encodes keys as a fragment of a `RangeResponse` or `DeleteRangeResponse`. The size is the same for both.
 fn encode_keys(kvs: Vec<KeyValue>, cursor: &RangeCursor) -> Bytes {
-    let (kvs, mut out) = (kvs.into_iter().map(Into::into).collect(), Vec::new());
+    let kvs = kvs.into_iter().map(Into::into).collect();
+    let mut out = Vec::new();
     if cursor.is_prev_kvs() {
         encode_deletion(pb::DeleteRangeResponse { prev_kvs: kvs, ..Default::default() }, &mut out);
     } else {

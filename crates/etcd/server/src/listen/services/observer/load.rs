@@ -38,11 +38,13 @@ impl CallObserver<'_> {
 
     /// Resolves a stream's user once. A later lookup would extend the life of the token.
     pub(in super::super) fn resolve_user(&mut self) {
-        (self.user, self.token) = (self.user(), None);
+        self.user = self.user();
+        self.token = None;
     }
 
     fn record_sample(&self, sampled: Sampled, key: &[u8], is_continuation: bool) {
-        let (client, user) = (Some(self.client.address).filter(|address| address.port() != 0), self.user().unwrap_or_default());
+        let client = Some(self.client.address).filter(|address| address.port() != 0);
+        let user = self.user().unwrap_or_default();
         self.ctx
             .usage
             .usage

@@ -13,9 +13,12 @@ use tracing::{Level, event};
 
 #[cold]
 pub(super) fn log(call: &CallObserver<'_>, progress: &Progress, result: &Result<usize, Status>, took: Duration) {
-    let (log, name, finished) = (&call.ctx.metrics.request_log, call.name(), progress.received + took);
+    let log = &call.ctx.metrics.request_log;
+    let name = call.name();
+    let finished = progress.received + took;
     let handled = call.sending_since.unwrap_or(finished);
-    let (handling, is_read) = (handled - progress.received, progress.submitted.is_none());
+    let handling = handled - progress.received;
+    let is_read = progress.submitted.is_none();
     let (operation, read_prefix) = match name {
         "Range" | "RangeStream" => ("range", Some("read-only range ")),
         "Txn" => ("transaction", is_read.then_some("read-only txn ")),
@@ -48,7 +51,9 @@ pub(super) fn log(call: &CallObserver<'_>, progress: &Progress, result: &Result<
     }
 
     let Phases { queue, fsync, replication, apply: applying, send } = phases;
-    let (request, remote, user) = (call.request_text(), call.client.address, call.user_text());
+    let request = call.request_text();
+    let remote = call.client.address;
+    let user = call.user_text();
     let error = result.as_ref().err().map(|error| admin::text(error.message().as_bytes()));
     let response_bytes = result.as_ref().map_or(0, |bytes| bytes.saturating_sub(PREFIX_BYTES));
     let end = wall().0;
@@ -106,7 +111,8 @@ pub(super) fn log(call: &CallObserver<'_>, progress: &Progress, result: &Result<
         );
     }
     if let Some(suppressed) = trace {
-        let (id, end) = (random_u64() >> 33, format_timestamp(end));
+        let id = random_u64() >> 33;
+        let end = format_timestamp(end);
         call_line!(Level::INFO, detail = request, duration = ?took, start, end, suppressed, "trace[{id}] {operation}");
     }
     if stats.is_some() { stats_line!(Level::WARN) } else { stats_line!(Level::DEBUG) }

@@ -116,7 +116,8 @@ impl WatchedKeys {
     }
 
     fn query(&self) -> Query {
-        let (key, range_end) = (Bytes::copy_from_slice(&self.key), Bytes::copy_from_slice(&self.range_end));
+        let key = Bytes::copy_from_slice(&self.key);
+        let range_end = Bytes::copy_from_slice(&self.range_end);
         Query::Range(RangeRequest { key, range_end, ..RangeRequest::default() })
     }
 }

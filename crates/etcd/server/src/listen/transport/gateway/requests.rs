@@ -142,7 +142,8 @@ mod tests {
     #[test]
     fn finds_end_of_value_incrementally() {
         for value in ["{}", "null", r#"{"a":[{"b":"}\"}\\"}]}"#] {
-            let (text, mut scanner) = (format!("{value}{{}}"), ValueScanner::default());
+            let text = format!("{value}{{}}");
+            let mut scanner = ValueScanner::default();
             assert_eq!((0..text.len()).find(|&end| scanner.scan(&text.as_bytes()[..end])), Some(value.len()));
         }
     }

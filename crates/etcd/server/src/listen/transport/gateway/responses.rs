@@ -47,7 +47,8 @@ pub(super) fn streamed_body(
     // The body is not polled while the client does not read. A separate task can still release the view.
     runtime::task::spawn(async move {
         let mut sink = BodySink { frames, ctx: &ctx };
-        let (bytes, sent) = (response.message_bytes, response.send(&ctx, &mut sink).await);
+        let bytes = response.message_bytes;
+        let sent = response.send(&ctx, &mut sink).await;
         observer.finish(sent.as_ref().map(|()| bytes));
         drop(observer);
         if let Err(status) = sent {
